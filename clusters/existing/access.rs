@@ -26,6 +26,7 @@ use super::{
 };
 use crate::{
     ClusterError,
+    error::while_doing,
     kubernetes::{
         client::{
             api::{Api, Server},
@@ -73,6 +74,8 @@ pub(super) struct ConnectedCluster {
     unobservable: Vec<String>,
     /// Whether the API server lists its nodes, but no control plane node.
     hides_control_plane: bool,
+    /// Why the nodes could not be listed.
+    unlisted: Option<Failure>,
     /// Caveats about the results.
     pub notes: Vec<String>,
 }
@@ -111,10 +114,22 @@ pub(super) async fn connect(
 }
 
 /// Like [`connect`], but waits out a short outage that begins after the first response. An undo must not wait.
+///
+/// # Errors
+/// Also fails if the list of nodes fails, unless the user is not allowed to read it.
 pub(super) async fn connect_with_retries(
     options: &KubeconfigOptions,
 ) -> Result<ConnectedCluster, ClusterError> {
-    Ok(retrying_reads(contact(options, None).await?).await)
+    let mut found: ConnectedCluster = retrying_reads(contact(options, None).await?).await;
+    match found.unlisted.take() {
+        Some(failure) if !is_denied(&failure) => Err(while_doing("list the cluster's nodes")(failure)),
+        _ => Ok(found),
+    }
+}
+
+/// Whether the user may not see the objects. Experiments that need no nodes can run even so.
+fn is_denied(failure: &Failure) -> bool {
+    matches!(failure.status, Some(403 | 404))
 }
 
 /// Checks that the server responds. The returned future reads the rest.
@@ -135,6 +150,7 @@ async fn contact(
         api: Api { lb, servers: Vec::new() },
         unobservable: Vec::new(),
         hides_control_plane: false,
+        unlisted: None,
         notes: notes(&target),
     };
     match found.api.lb.read::<Info>("/version", FIRST_REQUEST_LIMIT).await {
@@ -209,7 +225,7 @@ impl ConnectedCluster {
     /// Lists the nodes. Falls back to the API server's watch cache, which works while etcd is down.
     async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
         match self.api.lb.list("/api/v1/nodes", FIRST_REQUEST_LIMIT).await {
-            Err(failure) if failure.class != FailureClass::Rejected => {
+            Err(failure) if !is_denied(&failure) => {
                 self.api.lb.list_at_once("/api/v1/nodes?resourceVersion=0", FIRST_REQUEST_LIMIT).await
             }
             listed => listed,
@@ -243,7 +259,10 @@ impl ConnectedCluster {
                 self.node_objects = nodes;
                 self.skipped_nodes.remove_from(&mut self.node_objects);
             }
-            Err(failure) => self.unobservable.push(format!("nodes: {}", failure.message)),
+            Err(failure) => {
+                self.unobservable.push(format!("nodes: {}", failure.message));
+                self.unlisted = Some(failure);
+            }
         }
     }
 

@@ -54,22 +54,31 @@ impl KubeconfigOptions {
         }
     }
 
+    fn load(&self) -> Result<Kubeconfig, KubeconfigError> {
+        match (&self.file, env::var_os("KUBECONFIG").filter(|files| !files.is_empty())) {
+            (Some(file), _) => Kubeconfig::read_from(file),
+            (None, Some(files)) => merge_files(&files),
+            (None, None) => Kubeconfig::read(),
+        }
+    }
+
+    /// The kubeconfig's `current-context`. `None` if it has none, or if there is no kubeconfig.
+    ///
+    /// # Errors
+    /// If the kubeconfig cannot be read.
+    pub fn current_context(&self) -> Result<Option<String>, ClusterError> {
+        match self.load() {
+            Ok(kubeconfig) => Ok(kubeconfig.current_context.filter(|name| !name.is_empty())),
+            Err(error) if is_missing(&error) => Ok(None),
+            Err(error) => Err(failed(&self.place(), error)),
+        }
+    }
+
     /// Reads and validates the kubeconfig. Runs no credential plugin yet.
     pub(super) async fn read(&self) -> Result<Target, ClusterError> {
         let mut place = self.place();
-        let kubeconfig = match &self.file {
-            Some(file) => Kubeconfig::read_from(file),
-            None => match env::var_os("KUBECONFIG").filter(|files| !files.is_empty()) {
-                Some(files) => merge_files(&files),
-                None => Kubeconfig::read(),
-            },
-        };
+        let kubeconfig = self.load();
         let host = env::var("KUBERNETES_SERVICE_HOST").ok().filter(|_| self.file.is_none());
-        let is_missing = |error: &KubeconfigError| match error {
-            KubeconfigError::FindPath => true,
-            KubeconfigError::ReadConfig(source, _) => source.kind() == std::io::ErrorKind::NotFound,
-            _ => false,
-        };
         let kubeconfig = match (kubeconfig, host) {
             // Like kubectl, fall back to the in-cluster configuration. Do so only if the file is missing,
             // because an unreadable file may point to another cluster.
@@ -256,6 +265,14 @@ pub(super) fn unusable(why: String) -> ClusterError {
 pub(super) fn failed(place: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClusterError {
     let source = error.into();
     ClusterError::Kubeconfig { why: format!("{place}: {source}"), source: Some(source) }
+}
+
+fn is_missing(error: &KubeconfigError) -> bool {
+    match error {
+        KubeconfigError::FindPath => true,
+        KubeconfigError::ReadConfig(source, _) => source.kind() == std::io::ErrorKind::NotFound,
+        _ => false,
+    }
 }
 
 fn names<'a>(all: impl Iterator<Item = &'a str>) -> String {

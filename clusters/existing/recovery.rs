@@ -5,9 +5,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use async_trait::async_trait;
 use recoup_model::{
     action::{ActionReport, NodeAction},
+    actions::ApiAction,
     cluster::{observation::Endpoint, topology::Node},
     remedy::Remedy,
 };
+use serde::de::IgnoredAny;
 use tokio::sync::Mutex;
 
 use super::{
@@ -26,7 +28,7 @@ use crate::{
         objects::{api::ObjectApi, states::parse_minor, waiting::PERIOD},
         observe::writes::remove_guest_objects,
         power,
-        workload::names::NAMESPACE,
+        workload::names::{NAMESPACE, core},
     },
 };
 
@@ -114,6 +116,24 @@ impl ClusterRecovery for ExistingProvider {
 }
 
 impl ExistingProvider {
+    /// Describes the undos that runs have stored on a cluster and have not performed yet. Changes nothing.
+    ///
+    /// # Errors
+    /// If the undos cannot be read.
+    pub async fn pending_undos(&self, cluster: &str) -> Result<Vec<String>, ClusterError> {
+        // The other reads treat a rejection as an empty list, because a run with these permissions stored nothing.
+        let readable =
+            self.server().await?.list_metadata::<IgnoredAny>(core("configmaps"), REQUEST_TIMEOUT).await;
+        readable.map_err(while_doing("look for the undos of killed runs"))?;
+        let on_nodes = self.noted_undos(cluster).await?.into_iter().map(|undo| match undo.note {
+            Some(note) => format!("{} on {}", note.undo.name(), undo.node),
+            None => format!("{} on {}", undo.id, undo.node),
+        });
+        let notes = self.objects(cluster).await?.request(&ApiAction::Notes).await;
+        let notes = notes.map_err(while_doing("look for objects to restore or remove"))?.notes;
+        Ok(on_nodes.chain(notes.into_iter().map(|(id, _)| format!("restoring objects ({id})"))).collect())
+    }
+
     /// A client for the kubeconfig's server, which need not be up.
     async fn server(&self) -> Result<Server, ClusterError> {
         let requests = Arc::new(ApiClient::for_target(&self.kubeconfig.read().await?).await?);

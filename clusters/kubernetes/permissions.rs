@@ -191,6 +191,17 @@ impl Permissions {
             ClusterFunction::AggregatedApis => {
                 self.add(None, "apiservices.apiregistration.k8s.io", None, &["list"])
             }
+            // Calling a webhook needs `services/proxy`, which comes close to cluster-admin.
+            ClusterFunction::Webhooks => {
+                self.add(None, "mutatingwebhookconfigurations.admissionregistration.k8s.io", None, &["list"]);
+                self.add(
+                    None,
+                    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+                    None,
+                    &["list"],
+                );
+                self.add(None, "customresourcedefinitions.apiextensions.k8s.io", None, &["list"]);
+            }
             ClusterFunction::LogsAndExec => self.add(OWN, "pods/exec", None, &["get", "create"]),
             ClusterFunction::Volumes => {
                 self.add(None, "storageclasses.storage.k8s.io", None, &["list"]);

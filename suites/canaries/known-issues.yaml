@@ -314,6 +314,7 @@ issues:
     trigger: [{requestFault: update replicasets}]
     within: 15s
     reproducedBy: [state/controller-manager/failed-write]
+  # A variant of kubernetes#128798, which pull request 136639 has resolved. Seen on 1.30.3, 1.33.4 and 1.34.3.
   - id: recreate-stall
     title: A Deployment with the Recreate strategy stays without pods after a failed list of its ReplicaSets.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/deployment/deployment_controller.go
@@ -338,6 +339,8 @@ issues:
     object: Pod recoup-canaries/static*
     trigger: [{restart: kubelet}]
     versions: {from: "1.31"}
+  # The next three share a cause, which pull request 133565 describes: after a relist, an informer reports a recreated
+  # object as an update.
   - id: recreated-quota
     title: A ResourceQuota that is recreated while the controller's watch is down has no status until the next resync.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/resourcequota/resource_quota_controller.go
@@ -373,6 +376,7 @@ issues:
     rule: final-state
     symptom: field-differs
     object: Job recoup-canaries/queued
+  # Pull request 91915 fixed another order of the same events.
   - id: recreated-daemonset
     title: A DaemonSet that is recreated during a sync inherits the old one's expectations, and gets no pods.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/daemon/daemon_controller.go

@@ -41,6 +41,7 @@ spec:
         - signal: {process: etcd, on: raftLeader, signal: KILL}
       assertions:
         - comesBack: {within: 60s}
+    # This variant fails with OpenShift's etcd, which waits 27 s at shutdown instead of 7 s.
     - name: term
       # A terminated leader first transfers its leadership, so writes may never fail.
       steps:

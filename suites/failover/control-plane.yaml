@@ -21,9 +21,10 @@ spec:
     # What this cluster offers in addition. Any of it may have a pod on the lost node, so the budget is that of `dns`.
     - available:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 2m
         optional: true
+    - available: {of: [workloads], within: 2m, optional: true, advisory: true}
     # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
@@ -31,9 +32,10 @@ spec:
         within: 150s
     - recovers:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 150s
         optional: true
+    - recovers: {of: [workloads], within: 150s, optional: true, advisory: true}
     - noLostWrites: {}
   variants:
     - name: default

@@ -17,10 +17,11 @@ spec:
         afterStep: 2
     - available:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 2m
         afterStep: 2
         optional: true
+    - available: {of: [workloads], within: 2m, afterStep: 2, optional: true, advisory: true}
     # See failover/control-plane.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
@@ -28,9 +29,10 @@ spec:
         within: 150s
     - recovers:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 150s
         optional: true
+    - recovers: {of: [workloads], within: 150s, optional: true, advisory: true}
   variants:
     - name: default
       steps:

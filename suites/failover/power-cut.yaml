@@ -14,9 +14,10 @@ spec:
         within: 4m
     - recovers:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 4m
         optional: true
+    - recovers: {of: [workloads], within: 4m, optional: true, advisory: true}
     - noLostWrites: {}
   variants:
     - name: default

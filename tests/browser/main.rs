@@ -1,4 +1,4 @@
-//! Checks the layout of the HTML report in a browser. The test is ignored without Chromium or Google Chrome.
+//! Checks the layout of the HTML report in a browser. Each test shows the browser only one font family.
 
 #[expect(dead_code, reason = "this test needs only some of the fixtures")]
 #[path = "../../harness/report/tests/fixtures/mod.rs"]
@@ -6,16 +6,13 @@ mod fixtures;
 
 use std::{
     fs,
+    path::{Path, PathBuf},
     process::{Command, ExitCode},
 };
 
 use libtest_mimic::Arguments;
 use recoup_engine::runtime::virtual_time;
-use recoup_model::{
-    quantity::Frequency,
-    result::{ExperimentResult, RunResult},
-    trials::repetition::repetitions,
-};
+use recoup_model::{quantity::Frequency, result::RunResult, trials::repetition::repetitions};
 use recoup_tests::{
     offline::{TestEnvironment, plans},
     test_requiring,
@@ -26,14 +23,25 @@ use crate::fixtures::{degraded, load};
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let is_installed = |name: &&str| Command::new(name).arg("--version").output().is_ok();
-    let test = test_requiring(
-        &arguments,
-        "a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap",
-        ["chromium", "google-chrome"].into_iter().find(is_installed),
-        "needs chromium or google-chrome in PATH",
-        check_layout,
-    );
-    libtest_mimic::run(&arguments, vec![test]).exit_code()
+    let browser = ["chromium", "google-chrome"].into_iter().find(is_installed);
+    // Liberation has the widths of Arial. DejaVu, the only font of many servers, is a seventh wider.
+    let tests = ["DejaVu", "Liberation"].map(|family| {
+        test_requiring(
+            &arguments,
+            &format!("a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap::{family}"),
+            browser.zip(font_directory(family)),
+            "needs chromium or google-chrome in PATH, and this font",
+            check_layout,
+        )
+    });
+    libtest_mimic::run(&arguments, tests.into()).exit_code()
+}
+
+/// The directory in which a font family is installed.
+fn font_directory(family: &str) -> Option<PathBuf> {
+    let listed =
+        Command::new("fc-list").args(["--format", "%{file}\n", &format!("{family} Sans")]).output().ok()?;
+    Some(Path::new(String::from_utf8_lossy(&listed.stdout).lines().next()?).parent()?.to_owned())
 }
 
 /// Simulates the built-in experiments whose ids have one of these prefixes.
@@ -43,7 +51,7 @@ fn results(prefixes: &[&str]) -> RunResult {
     virtual_time().unwrap().block_on(running)
 }
 
-fn check_layout(browser: &str) {
+fn check_layout((browser, fonts): (&str, PathBuf)) {
     // More than eight experiments, with long labels, and with milestones at the end of the axis.
     let mut run = results(&[
         "apiserver/instance-loss",
@@ -66,7 +74,11 @@ fn check_layout(browser: &str) {
     let mut slow = fixtures::lease_expiry();
     slow.id = "mine/slow".into();
     slow.milestones[2].measure = fixtures::measured(161.0);
-    run.experiments.extend((1..=500).map(|trial| ExperimentResult { trial, ..slow.clone() }));
+    run.experiments.extend((1..=500).map(|trial| {
+        let mut built = slow.clone();
+        built.trial = trial;
+        built
+    }));
     run.repetitions = repetitions(&run.experiments);
 
     // Use frames: a Chromium window is at least 500 pixels wide. The snap package cannot read system temporary folders.
@@ -83,7 +95,16 @@ fn check_layout(browser: &str) {
     let frames =
         format!("<meta charset=utf-8>{}{}<script>{script}</script>", frame(390, &phone), frame(1000, &paper));
     fs::write(&file, frames).unwrap();
+    let config = dir.path().join("fonts.conf");
+    let (fonts, cache) = (fonts.display(), dir.path().display());
+    let sans = "<alias><family>sans-serif</family><prefer><family>DejaVu Sans</family></prefer></alias>";
+    fs::write(
+        &config,
+        format!("<fontconfig><dir>{fonts}</dir><cachedir>{cache}</cachedir>{sans}</fontconfig>"),
+    )
+    .unwrap();
     let output = Command::new(browser)
+        .env("FONTCONFIG_FILE", config)
         .args(["--headless=new", "--no-sandbox", "--enable-logging=stderr", "--dump-dom"])
         .arg(format!("--user-data-dir={}", dir.path().join("profile").display()))
         .arg(format!("file://{}", file.display()))

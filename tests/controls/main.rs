@@ -193,7 +193,7 @@ impl ControlSuite {
                 "without the defect the verdict is {} instead of {}, so the control proves nothing: {:#?}",
                 baseline.verdict,
                 control.spec.expect.without,
-                baseline.reasons
+                baseline.reason_texts()
             );
         }
         Ok(ended)

@@ -185,7 +185,8 @@ impl Runner {
         };
         let expected = control.spec.expect.with(kind);
         let causes = result.causes();
-        let messages = result.reasons.iter().chain(&causes).chain(&result.notes);
+        let reasons = result.reason_texts();
+        let messages = reasons.iter().chain(&causes).chain(&result.notes);
         let because = control.spec.expect.reason(kind);
         let found = because.is_none_or(|text| messages.clone().any(|reason| reason.contains(text)));
         let mut text = explain(&result, &dir);

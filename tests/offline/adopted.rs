@@ -122,7 +122,7 @@ async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
         })
         .unwrap();
     let result = session.experiment(&plan).await.unwrap();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     assert!(!environment.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
     let (_, teardown) = session.finish().await;
     let messages = Mutex::new(Vec::new());

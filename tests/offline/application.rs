@@ -160,7 +160,7 @@ async fn an_application_that_is_unhealthy_at_the_end_fails() {
         let reason = "application: shop/Deployment.apps/web is not healthy at the end of the experiment: \
                       0 of 1 pods are ready, and web-1 is in CrashLoopBackOff; \
                       for details, run `kubectl describe -n shop pod/web-1`";
-        assert_eq!((result.verdict, result.reasons.concat()), (Verdict::Fail, reason.to_owned()));
+        assert_eq!((result.verdict, result.reason_texts().concat()), (Verdict::Fail, reason.to_owned()));
     }
 }
 
@@ -169,7 +169,7 @@ async fn an_exit_that_recovers_after_a_long_back_off_passes_and_is_shown() {
     let (result, _) =
         run(|t| Ok((if (2..280).contains(&t) { "backOff" } else { "ready" }, 4 + t / 280)), false, SCALE)
             .await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let pod = &result.application.unwrap().pods[0];
     assert!(pod.restarts == 1 && pod.not_ready.0.as_secs().abs_diff(278) <= 1, "{pod:?}");
 }
@@ -212,9 +212,9 @@ async fn a_step_that_would_destroy_data_changes_nothing_unless_the_suite_allows_
         let (result, shop) = run(HEALTHY, true, step).await;
         assert_eq!((result.verdict, shop.replicas()), (Verdict::Inconclusive, vec![3]));
         assert!(
-            result.reasons[0].ends_with("recoup did not run step 1: a PVC would be deleted"),
+            result.reason_texts()[0].ends_with("recoup did not run step 1: a PVC would be deleted"),
             "{:?}",
-            result.reasons
+            result.reason_texts()
         );
         assert_eq!(run(HEALTHY, true, &step.replace("for:", consent)).await.0.verdict, Verdict::Pass);
     }
@@ -229,7 +229,7 @@ async fn faults_that_overlap_on_one_object_are_undone_whichever_ends_first() {
             (result.verdict, shop.replicas()),
             (Verdict::Pass, vec![3, 2, 1, 2, 3]),
             "{lasts} {:?}",
-            result.reasons
+            result.reason_texts()
         );
     }
 }

@@ -265,11 +265,11 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     let mut session = environment.session(&[two_held()], 1, telling).unwrap();
     let dir = session.dir().to_owned();
     let result = session.experiment(&two_held()).await.unwrap();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     assert!(
-        result.reasons.iter().any(|reason| reason.contains("cannot connect to Docker")),
+        result.reason_texts().iter().any(|reason| reason.contains("cannot connect to Docker")),
         "{:?}",
-        result.reasons
+        result.reason_texts()
     );
     let (finished, teardown) = session.finish().await;
     if !peek(&dir).unwrap().is_empty() {
@@ -326,11 +326,11 @@ async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
     assert!(began.elapsed() < Duration::from_secs(600), "the run hung: {:?}", began.elapsed());
     let gone = deleted.gone.lock().unwrap().clone().unwrap();
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     assert!(
-        result.reasons.iter().any(|reason| reason.contains(&format!("No such container: {gone}"))),
+        result.reason_texts().iter().any(|reason| reason.contains(&format!("No such container: {gone}"))),
         "{:?}",
-        result.reasons
+        result.reason_texts()
     );
     assert!(peek(&ran.dir).unwrap().is_empty(), "a deleted node has no pending undos");
     let after = environment.snapshots().await.unwrap();

@@ -43,7 +43,7 @@ fn all_pass(area: &str) {
     assert!(run.simulated && !run.incomplete);
     for (result, plan) in run.experiments.iter().zip(&plans) {
         assert!(result.simulated, "{} does not say SIMULATED", result.id);
-        assert_eq!(result.verdict, Verdict::Pass, "{}: {:#?}", result.id, result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{}: {:#?}", result.id, result.reason_texts());
         assert_eq!(result.faults.is_empty(), !plan.steps.iter().any(Step::is_fault), "{}", result.id);
         assert!(
             result.faults.iter().all(|fault| fault.evidence.iter().any(|(_, held, _)| *held)),

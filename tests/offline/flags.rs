@@ -146,7 +146,7 @@ async fn flags_are_changed_used_for_predictions_and_restored() {
     let bed = TestBed::new(None);
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     assert_eq!((bed.count("set"), bed.count("restored")), (3, 3));
     let held: Vec<bool> = bed.seen.lock().unwrap().iter().map(|(held, _)| *held).collect();
     assert_eq!(held, [false, false, true, false, false, true], "the lease moves more often than it must");
@@ -178,7 +178,7 @@ async fn flags_stay_in_place_as_long_as_the_harness_extends_their_deadline() {
     plan.steps.insert(0, Step::Wait(Wait(Span(FLAGS_LIFE))));
     let ran = bed.run(&plan, |_, _| false).await;
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     bed.assert_flags_restored().await;
     // Without deadline extensions, the node restores its flags, and the harness detects that.
     let cluster = bed.environment.sim.cluster(CLUSTER).unwrap();
@@ -199,7 +199,7 @@ async fn flags_stay_in_place_as_long_as_the_harness_extends_their_deadline() {
 #[tokio::test(start_paused = true)]
 async fn cancelling_restores_flags_before_and_during_the_fault() {
     let second = |event: &Event, changes: usize| match event {
-        Event::ClusterProgress { message } => message.contains("setting") && changes == 1,
+        Event::ClusterProgress { message, .. } => message.contains("setting") && changes == 1,
         _ => false,
     };
     let fault = |event: &Event, _: usize| matches!(event, Event::Evidence { .. });
@@ -220,7 +220,7 @@ async fn a_failed_flag_change_aborts_the_experiment_and_restores_the_other_nodes
     let bed = TestBed::new(Some("control-plane3"));
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     // The failing node comes last, or just before the lease holder.
     let set = bed.count("set");
     assert!(set > 1 && set == bed.count("restored"), "{set}");
@@ -339,7 +339,7 @@ async fn the_kube_proxy_mode_is_restored_after_the_experiment_and_after_cancelli
         bed.environment.provider = Some(FaultyProvider::with(bed.environment.sim.clone(), proxies.clone()));
         let ran = bed.run(&plan, cancels).await;
         match &ran.experiments[0] {
-            Ok(result) => assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons),
+            Ok(result) => assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts()),
             Err(error) => assert!(matches!(error, EngineError::Interrupted), "{error}"),
         }
         assert_eq!(*proxies.0.lock().unwrap(), None);
@@ -356,7 +356,7 @@ async fn a_quota_that_is_used_up_already_is_not_set() {
     let ran = bed.run(&plan, |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("raise quota-backend-bytes"), "{:?}", result.reasons);
+    assert!(result.reason_texts()[0].contains("raise quota-backend-bytes"), "{:?}", result.reason_texts());
     assert_eq!(bed.count("set"), 0);
     bed.assert_flags_restored().await;
 }

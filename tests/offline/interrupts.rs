@@ -203,7 +203,11 @@ async fn an_injection_with_a_lost_response_is_undone_after_it_takes_effect() {
         ));
         let ran = environment.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = ran.experiments[0].as_ref().unwrap();
-        assert!(result.reasons.iter().any(|reason| reason.contains("it still runs")), "{:?}", result.reasons);
+        assert!(
+            result.reason_texts().iter().any(|reason| reason.contains("it still runs")),
+            "{:?}",
+            result.reason_texts()
+        );
         assert_nothing_left(&environment, &ran, &before, &plan.id).await;
     }
 }

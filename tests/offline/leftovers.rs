@@ -55,7 +55,7 @@ async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted
     environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Delayed)));
     let ran = environment.run(&[held()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Pass, "the queue is as it was: {:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "the queue is as it was: {:?}", result.reason_texts());
     let records = environment.records();
     let broken = records.iter().position(|record| matches!(record.event, Event::StepStarted { .. })).unwrap();
     let words = "did not create it: queue of eth0";
@@ -82,10 +82,14 @@ async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
     let plan = plan("scheduler/lease-expiry/stop").unwrap();
     let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
     let result = session.experiment(&plan).await.unwrap();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    let named = |part: &str| result.reasons.iter().any(|reason| reason.contains(part));
-    assert!(named("left behind on") && named("stopped process: kube-scheduler"), "{:?}", result.reasons);
-    assert!(named("nothing was left to undo"), "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
+    let named = |part: &str| result.reason_texts().iter().any(|reason| reason.contains(part));
+    assert!(
+        named("left behind on") && named("stopped process: kube-scheduler"),
+        "{:?}",
+        result.reason_texts()
+    );
+    assert!(named("nothing was left to undo"), "{:?}", result.reason_texts());
     let rejected = session.experiment(&plan).await.map(|result| result.verdict).unwrap_err();
     assert!(
         matches!(&rejected, EngineError::Cluster(error) if error.to_string().contains("still has effects of an earlier experiment")),
@@ -109,11 +113,11 @@ async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
     };
     let ran = environment.run_with_listener(&[held()], 1, meddle).await.unwrap();
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     assert!(
-        result.reasons.iter().any(|reason| reason.contains("lasted until it was undone")),
+        result.reason_texts().iter().any(|reason| reason.contains("lasted until it was undone")),
         "{:?}",
-        result.reasons
+        result.reason_texts()
     );
 }
 
@@ -188,7 +192,7 @@ async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
     });
     assert_eq!(findings.count(), 2, "before the second and the third");
     for result in &ran.run.experiments {
-        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     }
 }
 

@@ -235,7 +235,7 @@ async fn run(environment: &TestEnvironment, plan: Plan) -> ExperimentResult {
 #[tokio::test(start_paused = true)]
 async fn the_limit_is_found_and_the_same_seed_finds_the_same() {
     let result = run(&environment(Limited::default()), ramp("20/s", "180/s", 5, false, "60/s")).await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     let load = &result.loads[0];
     assert_eq!(load.stages[0].state, StageState::Held);
     assert_eq!(load.stages[4].state, StageState::Ceased, "{:?}", load.stages);
@@ -243,14 +243,14 @@ async fn the_limit_is_found_and_the_same_seed_finds_the_same() {
     assert!(capacity.ceases.is_some() && capacity.holds < capacity.ceases, "{capacity:?}");
     assert!(load.stages[4].throttled > 0 && load.stages[0].throttled == 0);
     let too_much = run(&environment(Limited::default()), ramp("20/s", "180/s", 5, false, "180/s")).await;
-    assert_eq!(too_much.verdict, Verdict::Fail, "{:#?}", too_much.reasons);
+    assert_eq!(too_much.verdict, Verdict::Fail, "{:#?}", too_much.reason_texts());
     assert_eq!(too_much.loads[0].stages, load.stages);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_overload() {
     let result = run(&environment(Limited::default()), ramp("20/s", "1280/s", 7, true, "20/s")).await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     let load = &result.loads[0];
     let rates: Vec<String> = load.stages.iter().map(|stage| stage.rate.to_string()).collect();
     // A step is evaluated only after it ends, so the next one has already begun.
@@ -264,7 +264,7 @@ async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_ove
 #[tokio::test(start_paused = true)]
 async fn a_service_that_stops_responding_is_detected() {
     let result = run(&environment(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
-    assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reason_texts());
     let found = "worker2: service-3 stopped responding when the cluster had 0 Services";
     assert!(result.assertions.iter().any(|one| one.detail.contains(found)), "{:#?}", result.assertions);
     assert!(
@@ -281,8 +281,12 @@ async fn the_services_of_a_step_that_timed_out_are_deleted() {
     let Step::Services(services) = &mut plan.steps[0] else { panic!("{:?}", plan.steps) };
     services.duration = "200s".parse().unwrap();
     let result = run(&environment(slow.clone()), plan).await;
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:#?}", result.reasons);
-    assert!(result.reasons[0].contains("at 0 of 1000 Services; use a faster host"), "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:#?}", result.reason_texts());
+    assert!(
+        result.reason_texts()[0].contains("at 0 of 1000 Services; use a faster host"),
+        "{:#?}",
+        result.reason_texts()
+    );
     assert_eq!(slow.0.load(Ordering::Relaxed), 0);
 }
 
@@ -291,7 +295,7 @@ async fn the_services_of_a_step_that_timed_out_are_deleted() {
 async fn a_failed_load_cleanup_does_not_change_the_verdict_and_is_retried() {
     let environment = environment(Limited { rejects_cleanup: AtomicBool::new(true) });
     let result = run(&environment, ramp("20/s", "180/s", 5, false, "180/s")).await;
-    assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reason_texts());
     let is_rejection =
         |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("removed yet"));
     assert!(environment.records().iter().any(is_rejection), "the cleanup did not fail");

@@ -14,6 +14,7 @@ mod load;
 mod measurements;
 mod members;
 mod objects;
+mod omissions;
 mod ownership;
 mod predictions;
 mod records;

@@ -56,8 +56,8 @@ async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
     for id in ["etcd/leader-loss/kill", "etcd/full-disk"] {
         let mut environment = TestEnvironment::new().unwrap();
         let (result, done) = run(&mut environment, id, &[surplus()]).await;
-        assert_eq!(result.verdict, Verdict::Inconclusive, "{id}: {:?}", result.reasons);
-        let [reason] = &result.reasons[..] else { panic!("{:?}", result.reasons) };
+        assert_eq!(result.verdict, Verdict::Inconclusive, "{id}: {:?}", result.reason_texts());
+        let [reason] = &result.reason_texts()[..] else { panic!("{:?}", result.reason_texts()) };
         for words in [
             "recoup-ha-control-plane4",
             "does not belong to any node",
@@ -82,7 +82,7 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
     {
         let (result, _) = run(&mut TestEnvironment::new().unwrap(), "etcd/member-loss", &[member]).await;
         assert_eq!(result.verdict, Verdict::Inconclusive);
-        assert!(result.reasons[0].contains(words), "{:?}", result.reasons);
+        assert!(result.reason_texts()[0].contains(words), "{:?}", result.reason_texts());
     }
 }
 
@@ -90,7 +90,7 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
 async fn an_experiment_independent_of_quorum_runs_with_a_note() {
     let (result, _) =
         run(&mut TestEnvironment::new().unwrap(), "kubelet/crash-patterns/one", &[surplus()]).await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert!(
         result.notes.iter().any(|note| note.contains("does not belong to any node")),
         "{:?}",
@@ -102,7 +102,7 @@ async fn an_experiment_independent_of_quorum_runs_with_a_note() {
 async fn a_correct_member_list_is_recorded_without_a_note() {
     let mut environment = TestEnvironment::new().unwrap();
     let (result, _) = run(&mut environment, "etcd/leader-loss/kill", &[]).await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert!(!result.notes.iter().any(|note| note.contains("member list")), "{:?}", result.notes);
     let listed = environment.records().into_iter().find_map(|record| match record.event {
         Event::MembersListed(listed) => Some(listed.members.len()),
@@ -128,7 +128,7 @@ async fn enough_members_are_stopped_to_lose_quorum() {
         plan.assertions.clear();
         let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
         let result = session.experiment(&plan).await.unwrap();
-        let fault = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reasons));
+        let fault = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reason_texts()));
         assert_eq!(fault.targets.len(), stopped, "{control_planes} control plane nodes");
         let is_lost =
             |(check, held, _): &(String, bool, String)| check.starts_with("quorum was lost") && *held;

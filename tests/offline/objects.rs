@@ -122,7 +122,7 @@ async fn objects_are_restored_and_removed_in_reverse_order_with_or_without_a_dur
         let result =
             run(&environment, &format!("patch: {{object: shop/deployment/web, with: {{a: 1}}{duration}}}"))
                 .await;
-        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
         assert_eq!(*api.done.lock().unwrap(), IN_ORDER);
     }
 }
@@ -172,7 +172,11 @@ async fn a_budget_that_blocks_a_drain_is_named() {
         let (environment, api) = environment(Api { rejection, ..Api::default() });
         let result = run(&environment, &format!("drain: {{on: worker, for: 10s{settings}}}")).await;
         let drain = result.assertions.last().unwrap();
-        assert!(result.verdict == verdict && drain.detail.contains(detail), "{drain:?} {:?}", result.reasons);
+        assert!(
+            result.verdict == verdict && drain.detail.contains(detail),
+            "{drain:?} {:?}",
+            result.reason_texts()
+        );
         assert!(!*api.is_patched.lock().unwrap(), "the node is still cordoned");
     }
 }

@@ -300,7 +300,7 @@ async fn a_run_reports_only_a_long_wait_for_the_lock() {
             drop(held);
         });
         session.cluster(&plan.profile).await.unwrap();
-        let is_wait = |record: &&Record| matches!(&record.event, Event::ClusterProgress { message } if message.contains("the lock"));
+        let is_wait = |record: &&Record| matches!(&record.event, Event::ClusterProgress { message, .. } if message.contains("the lock"));
         assert_eq!(environment.records().iter().filter(is_wait).count(), messages);
     }
 }

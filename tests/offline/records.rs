@@ -86,7 +86,13 @@ async fn a_record_is_readable_wherever_it_is_truncated() {
         assert_eq!(reading.judged.experiments.len(), 1, "{count} lines");
         for result in &reading.judged.experiments {
             let expected = if count > ended { Verdict::Pass } else { Verdict::Inconclusive };
-            assert_eq!(result.verdict, expected, "{count} of {} lines: {:?}", lines.len(), result.reasons);
+            assert_eq!(
+                result.verdict,
+                expected,
+                "{count} of {} lines: {:?}",
+                lines.len(),
+                result.reason_texts()
+            );
         }
     }
     for cut in [text.len() - 1, text.len() - 5, text.len() / 2, text.len() / 3] {

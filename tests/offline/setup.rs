@@ -82,7 +82,7 @@ async fn an_experiment_without_a_schedulable_spare_worker_is_skipped_with_the_no
     let dir = session.dir().to_owned();
     session.finish().await.0.unwrap();
     let skipped = &read_run(&dir, true).unwrap().judged.experiments[0];
-    assert_eq!((skipped.verdict, &skipped.reasons), (Verdict::Skipped, &vec![reason]));
+    assert_eq!((skipped.verdict, &skipped.reason_texts()), (Verdict::Skipped, &vec![reason]));
 }
 
 #[tokio::test(start_paused = true)]

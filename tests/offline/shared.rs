@@ -111,7 +111,7 @@ fn is_injection(event: &Event) -> bool {
 async fn the_application_is_installed_once_and_faults_target_its_node() {
     let (environment, shop, plan) = shop();
     let plans = Vec::from_iter((1..=6).map(|trial| Plan { trial, ..plan.clone() }));
-    assert_eq!(environment.run(&plans, 1).await.unwrap().run.verdict(), Verdict::Pass);
+    assert_eq!(environment.run(&plans, 1).await.unwrap().run.verdict, Verdict::Pass);
     assert_eq!(shop.history(), "+-");
     assert_eq!(targets(&environment), [NODE; 6]);
 }
@@ -159,10 +159,7 @@ async fn sessions_share_the_application_and_heal_removes_it_between_them_or_afte
     environment.shared = Some(SharedSetup::default());
     let provider = environment.provider.clone().unwrap();
     for (heals, history) in [(false, "+"), (true, "+-"), (false, "+-+")] {
-        assert_eq!(
-            environment.run(std::slice::from_ref(&plan), 1).await.unwrap().run.verdict(),
-            Verdict::Pass
-        );
+        assert_eq!(environment.run(std::slice::from_ref(&plan), 1).await.unwrap().run.verdict, Verdict::Pass);
         if heals {
             heal(environment.runs(), &*provider).await.unwrap();
         }

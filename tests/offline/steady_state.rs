@@ -111,14 +111,14 @@ fn only(ran: &FinishedRun) -> &ExperimentResult {
 }
 
 fn repeated_baselines(environment: &TestEnvironment) -> usize {
-    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("restarting the baseline"));
+    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message, .. } if message.contains("restarting the baseline"));
     environment.records().iter().filter(|record| begun(&record.event)).count()
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_baseline_restarts_until_the_cluster_is_in_steady_state() {
     let (environment, ran) = run_unstable(70, 1).await;
-    assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reasons);
+    assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reason_texts());
     let rounds = repeated_baselines(&environment);
     assert!((3..=5).contains(&rounds), "{rounds}");
     let notes = only(&ran).notes.join("; ");
@@ -135,7 +135,7 @@ async fn the_baseline_restarts_twice_at_most_for_a_node_that_may_become_the_targ
         let unstable = Unstable { kubelets_fail: Duration::from_secs(seconds), ..Unstable::default() };
         let (environment, ran) = run("kubelet/crash-patterns/one", unstable, 1).await;
         let one = only(&ran);
-        assert_eq!((one.verdict, one.faults.len()), (verdict, 1), "{:?}", one.reasons);
+        assert_eq!((one.verdict, one.faults.len()), (verdict, 1), "{:?}", one.reason_texts());
         assert_eq!(repeated_baselines(&environment), repeats);
     }
 }
@@ -146,15 +146,15 @@ async fn an_experiment_without_a_fault_needs_no_steady_state() {
     let slow = Unstable { starts_slowly: true, ..Unstable::default() };
     let (_lab, ran) = run("slo/pod-start", slow, 1).await;
     let one = only(&ran);
-    assert_eq!(one.verdict, Verdict::Fail, "{:?}", one.reasons);
-    assert!(one.reasons[0].starts_with("gap converge: "), "{:?}", one.reasons);
+    assert_eq!(one.verdict, Verdict::Fail, "{:?}", one.reason_texts());
+    assert!(one.reason_texts()[0].starts_with("gap converge: "), "{:?}", one.reason_texts());
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
     let (environment, ran) = run_unstable(240, 2).await;
     let one = only(&ran);
-    assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);
+    assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reason_texts());
     assert!(one.earlier[0].reasons[0].starts_with("no fault was injected"), "{:?}", one.earlier);
     let finished =
         environment.records().iter().filter(|r| matches!(r.event, Event::ExperimentFinished { .. })).count();
@@ -180,7 +180,7 @@ async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
         (Unstable { lasts, forgets: true, ..Unstable::default() }, "acknowledged writes", Verdict::Fail),
         (
             Unstable { lasts, becomes_unhealthy: true, ..Unstable::default() },
-            "besides, the cluster was not healthy afterwards",
+            "the cluster was not healthy afterwards",
             Verdict::Inconclusive,
         ),
     ];
@@ -189,16 +189,16 @@ async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
         let one = only(&ran);
         assert_eq!((one.verdict, one.earlier.len()), (verdict, 0));
         // A broken invariant comes first.
-        let missing = &one.reasons[usize::from(verdict == Verdict::Fail)..];
-        assert!(missing[0].contains("no fault was injected"), "{:?}", one.reasons);
-        assert!(missing[1].contains("attempts failed before the fault"), "{:?}", one.reasons);
+        let missing = &one.reason_texts()[usize::from(verdict == Verdict::Fail)..];
+        assert!(missing[0].contains("no fault was injected"), "{:?}", one.reason_texts());
+        assert!(missing[1].contains("attempts failed before the fault"), "{:?}", one.reason_texts());
         assert!(
             !environment.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. }))
         );
         assert!(
-            one.reasons.iter().any(|reason| reason.starts_with(expected_reason)),
+            one.reason_texts().iter().any(|reason| reason.starts_with(expected_reason)),
             "{expected_reason}: {:?}",
-            one.reasons
+            one.reason_texts()
         );
     }
 }
@@ -208,9 +208,9 @@ async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
 async fn a_time_that_straddles_its_budget_is_not_retried() {
     let (_lab, ran) = on(Unstable { straddles: true, ..Unstable::default() }, 2).await;
     let one = only(&ran);
-    assert_eq!((one.verdict, one.earlier.len()), (Verdict::Inconclusive, 0), "{:?}", one.reasons);
-    assert!(one.reasons[0].starts_with("gap api/write/lb/reused: "), "{:?}", one.reasons);
-    assert_eq!(one.findings, one.reasons);
+    assert_eq!((one.verdict, one.earlier.len()), (Verdict::Inconclusive, 0), "{:?}", one.reason_texts());
+    assert!(one.reason_texts()[0].starts_with("gap api/write/lb/reused: "), "{:?}", one.reason_texts());
+    assert!(one.findings().eq(&one.reasons));
 }
 
 /// An attempt recorded as inconclusive may be a failure under the current rules. Its retry must not hide that.
@@ -271,6 +271,11 @@ async fn the_health_check_is_repeated_after_a_slow_preparation() {
         Some(FaultyProvider::with(environment.sim.clone(), Arc::new(SlowPreparation::default())));
     let ran = environment.run(&[plan("controller-manager/lease-expiry/kill").unwrap()], 1).await.unwrap();
     let result = only(&ran);
-    assert_eq!((result.verdict, result.faults.len()), (Verdict::Inconclusive, 0), "{:?}", result.reasons);
-    assert!(result.reasons[0].contains("unhealthy on purpose"), "{:?}", result.reasons);
+    assert_eq!(
+        (result.verdict, result.faults.len()),
+        (Verdict::Inconclusive, 0),
+        "{:?}",
+        result.reason_texts()
+    );
+    assert!(result.reason_texts()[0].contains("unhealthy on purpose"), "{:?}", result.reason_texts());
 }

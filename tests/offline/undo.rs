@@ -71,7 +71,7 @@ fn undone(environment: &TestEnvironment) -> usize {
 fn a_fault_ends_once_its_milestones_were_reached() {
     let run = results(&["kubelet/down"]);
     let result = &run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     let lasted = result.faults[0].to.unwrap().since(result.faults[0].from).as_secs();
     assert!((55..100).contains(&lasted), "the fault lasted {lasted} s of 110 s");
 }
@@ -104,7 +104,7 @@ async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
         Some(FaultyProvider::with(environment.sim.clone(), Arc::new(QuietFilter::default())));
     let ran = environment.run(&[plan("kubelet/partition").unwrap()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reason_texts());
     let lasted = result.faults[0].to.unwrap().since(result.faults[0].from).as_secs();
     assert!((98..105).contains(&lasted), "the fault lasted {lasted} s of 110 s");
 }
@@ -126,7 +126,7 @@ async fn a_cancel_during_a_fault_rolls_it_back_and_is_inconclusive() {
             ran.run.experiments[0].verdict,
             Verdict::Inconclusive,
             "{:?}",
-            ran.run.experiments[0].reasons
+            ran.run.experiments[0].reason_texts()
         );
         assert!(undone(&environment) > 0);
         assert!(find(environment.runs()).unwrap().unhealed.is_empty());
@@ -155,7 +155,11 @@ async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
         let ran = environment.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = &ran.run.experiments[0];
         assert_eq!(result.verdict, Verdict::Inconclusive);
-        assert!(result.reasons.iter().any(|reason| reason.contains("panicked")), "{:?}", result.reasons);
+        assert!(
+            result.reason_texts().iter().any(|reason| reason.contains("panicked")),
+            "{:?}",
+            result.reason_texts()
+        );
         assert!(undone(&environment) > 0);
         assert!(find(environment.runs()).unwrap().unhealed.is_empty());
         assert_control_plane_running(&environment).await;
@@ -171,8 +175,12 @@ async fn a_fault_without_evidence_is_inconclusive_and_still_rolled_back() {
     }));
     let ran = environment.run(&[held()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    assert!(result.reasons.iter().any(|reason| reason.contains("had no effect")), "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
+    assert!(
+        result.reason_texts().iter().any(|reason| reason.contains("had no effect")),
+        "{:?}",
+        result.reason_texts()
+    );
     assert!(undone(&environment) > 0);
     assert_control_plane_running(&environment).await;
 }
@@ -254,7 +262,7 @@ async fn pods_start_and_applications_serve_during_a_nondisruptive_operation() {
         environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(operating)));
         let ran = environment.run(&[with_driver(suite)], 1).await.unwrap();
         let result = &ran.run.experiments[0];
-        assert_eq!(result.verdict, Verdict::Pass, "{}: {:?}", result.id, result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{}: {:?}", result.id, result.reason_texts());
     }
 }
 
@@ -302,7 +310,7 @@ async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() 
         assert_eq!(*operating.done.lock().unwrap(), expected);
         let result = &ran.run.experiments[0];
         let verdict = if then == Then::Ends { Verdict::Pass } else { Verdict::Inconclusive };
-        assert_eq!(result.verdict, verdict, "{:?}", result.reasons);
+        assert_eq!(result.verdict, verdict, "{:?}", result.reason_texts());
         assert!(peek(&ran.dir).unwrap().is_empty());
     }
 }

@@ -41,7 +41,7 @@ spec:
 #[tokio::test(start_paused = true)]
 async fn the_next_step_begins_when_the_milestone_is_reached() {
     let (result, between) = run("40s", "2m").await;
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     // The lease lasts 15 s.
     assert!((12.0..25.0).contains(&between.unwrap()), "{between:?}");
 }
@@ -50,11 +50,11 @@ async fn the_next_step_begins_when_the_milestone_is_reached() {
 async fn no_further_fault_is_injected_into_a_cluster_that_has_not_recovered_and_nothing_passes() {
     for (budget, verdict) in [("2s", Verdict::Fail), ("none", Verdict::Inconclusive)] {
         let (result, between) = run(budget, "2s").await;
-        assert_eq!((result.verdict, between), (verdict, None), "{:?}", result.reasons);
+        assert_eq!((result.verdict, between), (verdict, None), "{:?}", result.reason_texts());
         assert!(
-            result.reasons.iter().any(|reason| reason.contains("later steps were skipped")),
+            result.reason_texts().iter().any(|reason| reason.contains("later steps were skipped")),
             "{:?}",
-            result.reasons
+            result.reason_texts()
         );
     }
 }

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use recoup_model::cluster::observation::{Conn, Failure};
+use backon::{ConstantBuilder, Retryable as _};
+use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
@@ -92,15 +93,32 @@ impl Server {
     }
 }
 
+/// Calls `read` up to three times, unless the API server rejects the request. Use this for reads that decide what recoup
+/// tests.
+pub async fn retried<T, F: Future<Output = Result<T, Failure>>>(
+    read: impl FnMut() -> F,
+) -> Result<T, Failure> {
+    let delays = ConstantBuilder::new().with_delay(Duration::from_millis(500)).with_max_times(2);
+    read.retry(delays).when(|failure| failure.class != FailureClass::Rejected).await
+}
+
 /// Joins the pages of a list. `read` receives a page's `continue` token, and returns its items and the next
-/// token.
+/// token. If a token has expired, the list starts again, at most twice.
 pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(
     read: impl Fn(Option<String>) -> F,
 ) -> Result<Vec<T>, Failure> {
     let mut all = Vec::new();
     let mut token = None;
+    let mut restarts = 0..2;
     loop {
-        let (items, next) = read(token).await?;
+        let is_continued: bool = token.is_some();
+        let (items, next) = match read(token.take()).await {
+            Err(failure) if is_continued && failure.status == Some(410) && restarts.next().is_some() => {
+                all.clear();
+                continue;
+            }
+            page => page?,
+        };
         all.extend(items);
         token = next.filter(|token| !token.is_empty());
         if token.is_none() {

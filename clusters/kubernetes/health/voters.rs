@@ -48,6 +48,8 @@ impl KubernetesCluster {
             })
             .collect();
         let (results, listed) = tokio::join!(join_all(checks), self.list_nodes());
+        // Without the list, any node that does not respond may be down.
+        let is_unlisted: bool = listed.is_err();
         let listed = listed.unwrap_or_default();
         let unready =
             listed.iter().filter(|node| ready_condition(node).is_some_and(|ready| ready.status != "True"));
@@ -55,7 +57,7 @@ impl KubernetesCluster {
         for (node, runs) in nodes.iter().zip(results) {
             voters.is_assumed |= runs.is_none();
             match (runs, node.role) {
-                (None, NodeRole::ControlPlane) if unready.contains(&node.name.as_str()) => {
+                (None, NodeRole::ControlPlane) if is_unlisted || unready.contains(&node.name.as_str()) => {
                     voters.possibly_down += 1
                 }
                 (Some(true), _) | (None, NodeRole::ControlPlane) => voters.working.push(node.name.clone()),

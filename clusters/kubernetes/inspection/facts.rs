@@ -5,12 +5,12 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, future::join_all};
+use futures::{FutureExt, StreamExt as _, future::join_all, stream};
 use recoup_model::{
     cluster::{
         configuration::Certificate,
         membership::ListedMember,
-        observation::{Failure, LEASES, holder_node},
+        observation::{Failure, FailureClass, LEASES, holder_node},
         topology::{Node, NodeRole},
     },
     humanize,
@@ -26,7 +26,7 @@ use super::{
 use crate::{
     ClusterHealth,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::timed_out},
+        client::{api::REQUEST_TIMEOUT, lists::retried},
         discovery::{
             extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
             workloads::{self, ALL_PODS, Replica, Workloads},
@@ -48,6 +48,8 @@ use crate::{
 
 /// The timeout for reading one node.
 const HOST_LIMIT: Duration = Duration::from_secs(8);
+/// The number of concurrent reads of one type of object, which API Priority and Fairness admits for any user.
+const PARALLEL_READS: usize = 8;
 /// The maximum number of nodes whose files are read. Control plane nodes come first.
 const MAX_HOSTS: usize = 30;
 /// The ConfigMaps that kubeadm writes the API's address into, although no pod mounts them.
@@ -88,6 +90,8 @@ pub(super) struct Facts {
     pub balancer: Option<BalancerFile>,
     pub certificates: Vec<Certificate>,
     pub uninspected: Vec<String>,
+    /// The entries of `uninspected` whose read failed.
+    pub unread: Vec<String>,
 }
 
 /// The key in an object's metadata, or in a reference to a Service.
@@ -95,14 +99,28 @@ pub(super) fn key(reference: &Value) -> Key {
     (text(&reference["namespace"]).to_owned(), text(&reference["name"]).to_owned())
 }
 
-/// Reads objects in parallel. An object that does not exist is null.
-async fn get(cluster: &KubernetesCluster, paths: Vec<String>) -> Result<Vec<Value>, Failure> {
-    let reads: Vec<_> =
-        paths.into_iter().map(|path| cluster.api.lb.read::<Value>(path, REQUEST_TIMEOUT)).collect();
-    let responses =
-        timeout(REQUEST_TIMEOUT, join_all(reads)).await.map_err(|_| timed_out(REQUEST_TIMEOUT))?;
+/// Reads an object. One that does not exist is null.
+async fn get(cluster: &KubernetesCluster, path: &str) -> Result<Value, Failure> {
+    retried(|| cluster.api.lb.read::<Value>(path, REQUEST_TIMEOUT)).await.or_else(none_if_unserved)
+}
 
-    responses.into_iter().map(|response| response.or_else(none_if_unserved)).collect()
+/// Reads several objects, and returns those that were read with the first failure. Stops once the server fails to respond.
+async fn get_all<K: Send>(
+    cluster: &KubernetesCluster,
+    paths: Vec<(K, String)>,
+) -> (Vec<(K, Value)>, Result<(), Failure>) {
+    let reads: Vec<_> =
+        paths.into_iter().map(|(key, path)| async move { (key, get(cluster, &path).await) }).collect();
+    let mut responses = stream::iter(reads).buffered(PARALLEL_READS);
+    let (mut found, mut outcome) = (Vec::new(), Ok(()));
+    while let Some((key, response)) = responses.next().await {
+        match response {
+            Ok(object) => found.push((key, object)),
+            Err(failure) if failure.class == FailureClass::Rejected => outcome = outcome.and(Err(failure)),
+            Err(failure) => return (found, outcome.and(Err(failure))),
+        }
+    }
+    (found, outcome)
 }
 
 fn none_if_unserved<T: Default>(failure: Failure) -> Result<T, Failure> {
@@ -112,7 +130,7 @@ fn none_if_unserved<T: Default>(failure: Failure) -> Result<T, Failure> {
 /// The HTTP Services of the cluster's own ingress controller.
 async fn ingress_services(cluster: &KubernetesCluster) -> Result<Vec<Value>, Failure> {
     let Some(IngressController::Class(class)) = &cluster.ingress else { return Ok(Vec::new()) };
-    http_services(&cluster.api.lb, class).await
+    retried(|| http_services(&cluster.api.lb, class)).await
 }
 
 /// Concatenates the lists in one field of several objects.
@@ -135,7 +153,7 @@ impl Facts {
         if cluster.members.is_empty() {
             facts.uninspected.push("etcd's members: recoup has no access to etcd, so look for stale members with `etcdctl member list`".to_owned());
         } else {
-            facts.members = facts.or_note("etcd's members", cluster.etcd_members().await);
+            facts.members = facts.or_note("etcd's members", retried(|| cluster.etcd_members()).await);
         }
         if facts.flags("kube-apiserver").is_empty() {
             facts.uninspected.push("the flags of the control plane: its pods are not visible".to_owned());
@@ -148,54 +166,59 @@ impl Facts {
 
     fn or_note<T: Default>(&mut self, what: &str, read: Result<T, Failure>) -> T {
         read.unwrap_or_else(|failure| {
-            let why = if failure.status == Some(403) {
-                "recoup lacks the RBAC permissions"
-            } else {
-                &failure.message
+            let why: &str = match failure.status {
+                Some(403) => "recoup lacks the RBAC permissions; grant `get` and `list`",
+                _ => &failure.message,
             };
-            self.uninspected.push(format!("{what}: {why}"));
+            self.note_failure(format!("{what}: {why}"));
             T::default()
         })
     }
 
+    fn note_failure(&mut self, entry: String) {
+        self.uninspected.push(entry.clone());
+        self.unread.push(entry);
+    }
+
     async fn read_objects(&mut self, cluster: &KubernetesCluster) {
-        let one = |path: &str| get(cluster, vec![path.to_owned()]);
-        let (pods, endpoints, service, dns, nodes, leases) = tokio::join!(
-            cluster.api.lb.list::<Value>(pods_in("kube-system"), REQUEST_TIMEOUT),
-            one("/api/v1/namespaces/default/endpoints/kubernetes"),
-            one("/api/v1/namespaces/default/services/kubernetes"),
-            one("/api/v1/namespaces/kube-system/services?labelSelector=k8s-app%3Dkube-dns"),
-            cluster.list_nodes(),
-            get(cluster, LEASES.map(lease_path).to_vec()),
+        let (pods, endpoints, service, dns, nodes, (leases, all_leases)) = tokio::join!(
+            retried(|| cluster.api.lb.list::<Value>(pods_in("kube-system"), REQUEST_TIMEOUT)),
+            get(cluster, "/api/v1/namespaces/default/endpoints/kubernetes"),
+            get(cluster, "/api/v1/namespaces/default/services/kubernetes"),
+            get(cluster, "/api/v1/namespaces/kube-system/services?labelSelector=k8s-app%3Dkube-dns"),
+            retried(|| cluster.list_nodes()),
+            get_all(cluster, LEASES.map(|component| (component, lease_path(component))).to_vec()),
         );
-        let states = nodes.iter().flatten().map(node_state);
-        self.unready_nodes = states.filter(|node| node.ready != "True").map(|node| node.name).collect();
-        for (component, lease) in LEASES.iter().zip(leases.unwrap_or_default()) {
-            self.leaders.insert(
-                (*component).to_owned(),
-                holder_node(text(&lease["spec"]["holderIdentity"])).to_owned(),
-            );
+        let nodes = self.or_note("the nodes", nodes);
+        self.unready_nodes =
+            nodes.iter().map(node_state).filter(|node| node.ready != "True").map(|node| node.name).collect();
+        self.or_note("the Leases of the control plane", all_leases);
+        for (component, lease) in leases {
+            self.leaders
+                .insert(component.to_owned(), holder_node(text(&lease["spec"]["holderIdentity"])).to_owned());
         }
-        self.pods = self.or_note("the pods in kube-system", pods);
+        self.pods = self.or_note("the pods in kube-system", pods.or_else(none_if_unserved));
         self.pods.retain(|pod| {
             pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] == "Running"
         });
-        let addresses =
-            flatten(&flatten(&self.or_note("the Service kubernetes", endpoints), "subsets"), "addresses");
+        let addresses = flatten(
+            &flatten(&[self.or_note("the endpoints of the Service kubernetes", endpoints)], "subsets"),
+            "addresses",
+        );
         self.api_endpoints = addresses.iter().map(|address| text(&address["ip"]).to_owned()).collect();
         self.api_service =
-            service.ok().and_then(|found| Some(found.first()?["spec"]["clusterIP"].as_str()?.to_owned()));
-        self.dns_services = flatten(&self.or_note("the DNS Service", dns), "items");
+            self.or_note("the Service kubernetes", service)["spec"]["clusterIP"].as_str().map(str::to_owned);
+        self.dns_services = flatten(&[self.or_note("the DNS Service", dns)], "items");
     }
 
     async fn read_offerings(&mut self, cluster: &KubernetesCluster) {
         let lb = &cluster.api.lb;
         let all_pods = [ALL_PODS.to_owned()];
         let (apis, admission, conversion, workloads, ingress) = tokio::join!(
-            aggregated_apis(lb),
-            admission_webhooks(lb),
-            conversion_webhooks(lb),
-            workloads::list(lb, &all_pods, REQUEST_TIMEOUT),
+            retried(|| aggregated_apis(lb)),
+            retried(|| admission_webhooks(lb)),
+            retried(|| conversion_webhooks(lb)),
+            retried(|| workloads::list(lb, &all_pods, REQUEST_TIMEOUT)),
             ingress_services(cluster),
         );
         for (what, found) in [
@@ -222,19 +245,21 @@ impl Facts {
             .collect();
         services.extend(self.extensions.iter().map(|extension| key(extension.service())));
         services.remove(&Key::default());
-        let map_paths = maps
-            .iter()
-            .map(|(namespace, name)| format!("/api/v1/namespaces/{namespace}/configmaps/{name}"))
-            .collect();
-        let slice_paths = services.iter().map(|(namespace, name)| {
-            format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name%3D{name}")
-        }).collect();
-        let (found_maps, slices) = tokio::join!(get(cluster, map_paths), get(cluster, slice_paths));
-        self.config_maps =
-            maps.into_iter().zip(self.or_note("the ConfigMaps of system pods", found_maps)).collect();
-        for (service, slices) in
-            services.into_iter().zip(self.or_note("the placement of DNS and webhook pods", slices))
-        {
+        let maps = maps.into_iter().map(|key| {
+            let path = format!("/api/v1/namespaces/{}/configmaps/{}", key.0, key.1);
+            (key, path)
+        });
+        let services = services.into_iter().map(|key| {
+            let selector = format!("labelSelector=kubernetes.io/service-name%3D{}", key.1);
+            let path = format!("/apis/discovery.k8s.io/v1/namespaces/{}/endpointslices?{selector}", key.0);
+            (key, path)
+        });
+        let ((maps, all_maps), (slices, all_slices)) =
+            tokio::join!(get_all(cluster, maps.collect()), get_all(cluster, services.collect()));
+        self.or_note("the ConfigMaps of system pods", all_maps);
+        self.or_note("the EndpointSlices of DNS and webhooks", all_slices);
+        self.config_maps = maps.into_iter().collect();
+        for (service, slices) in slices {
             let endpoints = flatten(&flatten(&[slices], "items"), "endpoints");
             let ready = endpoints.iter().filter(|endpoint| endpoint["conditions"]["ready"] != false);
             let replicas = ready.map(|endpoint| Replica {
@@ -263,7 +288,7 @@ impl Facts {
             .collect();
         let (found, balancer) = tokio::join!(join_all(reads), hosts.balancer_file());
         self.balancer = balancer;
-        for (Node { name, .. }, host) in self.nodes.iter().zip(found) {
+        for (Node { name, .. }, host) in cluster.fingerprint.nodes.iter().zip(found) {
             match host {
                 Ok(Ok(host)) => {
                     if !host.units.contains_key("kubelet") {
@@ -273,17 +298,13 @@ impl Facts {
                     self.hosts.insert(name.clone(), host);
                 }
                 // The error is omitted, because it may quote the files.
-                Ok(Err(_)) => self.uninspected.push(format!("{WHAT} on {name}: the commands failed")),
-                Err(_) => {
-                    self.uninspected.push(format!("{WHAT} on {name}: the node did not respond in time"))
-                }
+                Ok(Err(_)) => self.note_failure(format!("{WHAT} on {name}: the commands failed")),
+                Err(_) => self.note_failure(format!("{WHAT} on {name}: the node did not respond in time")),
             }
         }
         match timeout(HOST_LIMIT, test_links(&**hosts, &self.hosts)).await {
             Ok(links) => self.peer_links = links,
-            Err(_) => {
-                self.uninspected.push("the connections between etcd's members: the test timed out".into())
-            }
+            Err(_) => self.note_failure("the connections between etcd's members: the test timed out".into()),
         }
         if self.nodes.len() > MAX_HOSTS {
             let others = humanize::count(self.nodes.len() - MAX_HOSTS, "worker");

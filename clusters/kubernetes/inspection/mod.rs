@@ -43,6 +43,8 @@ pub async fn inspect(cluster: &KubernetesCluster) -> Inspection {
         cluster: cluster.fingerprint.cluster.clone(),
         risks,
         uninspected: facts.uninspected,
+        unread: facts.unread,
+        unmatched: Vec::new(),
         duration: Span(began.elapsed()),
     }
 }

@@ -10,7 +10,7 @@ use recoup_model::{
     faults::Step,
     plan::{Plan, ResolvedPlan},
     record::event::{Event, Record},
-    result::{ExperimentResult, Verdict},
+    result::{ExperimentResult, ReasonKind, Verdict},
     suite::SetupStep,
 };
 
@@ -47,8 +47,7 @@ impl ExperimentRun {
 
     /// An experiment that was skipped because the cluster does not meet its requirements.
     pub fn skipped(why: String) -> ExperimentRun {
-        let result =
-            ExperimentResult { verdict: Verdict::Skipped, reasons: vec![why], ..ExperimentResult::default() };
+        let result = ExperimentResult::because(ReasonKind::Unmet.skip(why));
         ExperimentRun { result, records: Vec::new(), symptoms: Vec::new(), has_started: false }
     }
 
@@ -81,7 +80,7 @@ impl ExperimentRun {
 
     /// The first reason for the verdict, or an empty string.
     pub(crate) fn reason(&self) -> String {
-        self.result.reasons.first().cloned().unwrap_or_default()
+        self.result.reasons.first().map(ToString::to_string).unwrap_or_default()
     }
 }
 

@@ -99,7 +99,7 @@ fn the_same_duplicate_after_another_fault_is_the_same_finding() {
 
 #[test]
 fn a_typo_is_recognized_and_no_real_name_is_taken_for_one() {
-    assert_eq!(misspelled_type("lost-anwsers").unwrap(), "lost-responses");
+    assert_eq!(misspelled_type("lost-repsonses").unwrap(), "lost-responses");
     for trial in BROKEN.iter().flat_map(|(app, _)| RecordedEnvironment::new(*app, &[]).check().trials) {
         assert_eq!([trial.id.trim_start_matches("check/"), &trial.group].map(misspelled_type), [None, None]);
     }
@@ -115,14 +115,16 @@ fn wrong_content_is_a_finding_whose_replay_has_no_texts() {
     let replay = load("replay.yaml", text).unwrap().remove(0);
     let reasons = environment.judged(&result.findings[0].experiment, &replay).unwrap().0.reasons;
     assert!(
-        reasons[0].ends_with(".data.app.conf of e19/configmaps/a-copy is now a different value (redacted)"),
+        reasons[0]
+            .text
+            .ends_with(".data.app.conf of e19/configmaps/a-copy is now a different value (redacted)"),
         "{reasons:?}"
     );
 }
 
 #[test]
 fn a_dead_controller_beside_a_working_one_prevents_a_pass() {
-    let result = RecordedEnvironment::new(DEAD_CONTROLLER, &["broken-watches"]).check();
+    let result = RecordedEnvironment::new(DEAD_CONTROLLER, &["watch-disconnects"]).check();
     assert_eq!((result.verdict(), result.measured()), (Verdict::Inconclusive, 2));
     assert!(
         result.inconclusive_reasons[0].starts_with("the application watches gadgets, but changed no object"),

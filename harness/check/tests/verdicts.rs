@@ -9,7 +9,7 @@ use recoup_model::{
         event::{Event, Record},
         processors::Processors,
     },
-    result::{BEFORE_ANY_FAULT, Cause, CheckResult, ExperimentResult, ReasonKind, TrialOutcome, Verdict},
+    result::{Cause, CheckResult, ExperimentResult, ReasonKind, Topic, TrialOutcome, Verdict},
     suite::ApplicationFile,
 };
 
@@ -260,9 +260,10 @@ fn a_trial_is_flaky_if_the_next_one_finds_the_application_broken() {
     environment.copy(&format!("check/{first}"), &format!("longer/{first}"));
     environment.copy(&format!("check/{second}"), &format!("again/{second}"));
     environment.overrides.insert(format!("check/{second}"), |cluster| {
-        let reasons = vec![format!("{BEFORE_ANY_FAULT}, the pod was not ready")];
-        let result =
-            ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..ExperimentResult::default() };
+        let reasons = vec![Topic::broken_application().spoiled("the pod was not ready")];
+        let mut result = ExperimentResult::default();
+        result.verdict = Verdict::Inconclusive;
+        result.reasons = reasons;
         ExperimentRun::new(result, Vec::new(), cluster)
     });
     let result = environment.check();

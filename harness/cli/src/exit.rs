@@ -20,10 +20,10 @@ use recoup_runner::RunnerError;
 /// The end of `recoup --help`; a test compares it with [`Exit`].
 pub const HELP: &str = "\
 Exit codes:
-  0    every experiment that ran passed
+  0    everything that was requested was tested and passed
   1    at least one experiment failed
   2    invalid arguments, or an invalid suite file
-  3    inconclusive: no experiment failed, but at least one had no verdict, or none could run
+  3    inconclusive: nothing failed, but something that was requested has no result
   4    no usable cluster, Docker or kind, or the cluster is in use by another run
   5    a cluster with that name exists, but recoup did not create it
   6    unreadable record: corrupt, truncated, or written by another version
@@ -155,6 +155,12 @@ pub struct Printed;
 /// The error with all its causes, and what to do about it on a second line.
 pub fn explain(error: &anyhow::Error) -> String {
     let help = error.chain().find_map(|cause| find_help(unwrap(cause)));
+    let help = help.map(|help| format!("\n  help: {help}")).unwrap_or_default();
+    format!("error: {}{help}", with_causes(error))
+}
+
+/// The error with all its causes.
+pub fn with_causes(error: &anyhow::Error) -> String {
     let mut text = String::new();
     for cause in error.chain().map(ToString::to_string) {
         if text.is_empty() {
@@ -164,8 +170,7 @@ pub fn explain(error: &anyhow::Error) -> String {
             text = format!("{text}: {cause}");
         }
     }
-    let help = help.map(|help| format!("\n  help: {help}")).unwrap_or_default();
-    format!("error: {text}{help}")
+    text
 }
 
 /// The suggested fix if the runner rejected its input. `None` for other errors, whose sources have their own

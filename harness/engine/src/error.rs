@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use recoup_clusters::ClusterError;
-use recoup_model::remedy::Remedy;
+use recoup_model::{remedy::Remedy, result::Topic};
 
 use crate::{record::reader::ReadError, undo::undo_log::UndoLogError};
 
@@ -51,6 +51,9 @@ pub enum ExperimentError {
     Flags(String),
     #[error("setup: {0}")]
     Setup(String),
+    /// The application was broken before the first fault.
+    #[error("setup: before any fault, {0}")]
+    BrokenApplication(String),
     #[error("canaries: {0}")]
     Canaries(String),
     /// The cluster does not meet a requirement, so the experiment is skipped.
@@ -70,10 +73,19 @@ pub enum ExperimentError {
 }
 
 impl ExperimentError {
+    /// The topic of the resulting reason, if some command handles this error specially.
+    pub(crate) fn topic(&self) -> Option<Topic> {
+        match self {
+            ExperimentError::BrokenApplication(_) => Some(Topic::broken_application()),
+            ExperimentError::Cluster(ClusterError::Stream { name, .. }) => Some(Topic::broken_stream(name)),
+            _ => None,
+        }
+    }
+
     /// Converts the error into a setup error, unless it aborts the run.
     pub(crate) fn in_setup(self) -> ExperimentError {
         match self {
-            ExperimentError::Run(_) => self,
+            ExperimentError::Run(_) | ExperimentError::BrokenApplication(_) => self,
             ExperimentError::NoTarget(why) => ExperimentError::Setup(why),
             error => ExperimentError::Setup(error.to_string()),
         }

@@ -61,11 +61,7 @@ impl Failure {
             if reason.kind() != ReasonKind::State && !is_consequence {
                 // In `coredns on worker2`, the node differs from run to run.
                 let subject = reason.ground.topic.subject.split(" on ").next().unwrap_or_default();
-                all.push(failure(
-                    format!("{} {subject}", json!(reason.kind())),
-                    reason.text.trim_start_matches("besides, ").to_owned(),
-                    None,
-                ));
+                all.push(failure(format!("{} {subject}", json!(reason.kind())), reason.text.clone(), None));
             }
         }
         all

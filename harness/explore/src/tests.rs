@@ -51,7 +51,12 @@ pub(crate) fn violated(object: &str, occurs: bool) -> ExperimentResult {
     let state =
         StateResult { violations: Vec::from_iter(occurs.then_some(violation)), ..StateResult::default() };
     let verdict = if occurs { Verdict::Fail } else { Verdict::Pass };
-    ExperimentResult { verdict, state: Some(state), ..ExperimentResult::default() }
+    {
+        let mut built = ExperimentResult::default();
+        built.verdict = verdict;
+        built.state = Some(state);
+        built
+    }
 }
 
 /// Runs a search to completion.
@@ -143,7 +148,11 @@ fn a_failure_is_shrunk_to_the_steps_that_it_needs() {
 fn a_failure_that_occurred_once_in_an_inconclusive_run_is_reported_with_its_rate() {
     let mut is_first = true;
     let finding = only_finding(|_| match std::mem::take(&mut is_first) {
-        true => ExperimentResult { verdict: Verdict::Inconclusive, ..violated("Node worker", true) },
+        true => {
+            let mut built = violated("Node worker", true);
+            built.verdict = Verdict::Inconclusive;
+            built
+        }
         false => violated("", false),
     });
     assert_eq!((finding.failed_runs, finding.runs, finding.minimal), (1, 5, false));
@@ -228,7 +237,11 @@ fn a_scenario_is_not_shrunk_until_its_suite_is_inconclusive() {
             violated("Node worker", is_triggered && task.scenario.components().contains("kube-proxy"));
         match task.scenario.changes().next() {
             Some(_) => result,
-            None => ExperimentResult { verdict: Verdict::Inconclusive, ..result },
+            None => {
+                let mut built = result;
+                built.verdict = Verdict::Inconclusive;
+                built
+            }
         }
     });
     assert_eq!((finding.steps.len(), finding.minimal), (2, false));
@@ -256,7 +269,8 @@ fn a_failure_that_the_shrunk_scenario_does_not_explain_gets_its_own_finding() {
 #[test]
 fn a_tolerated_violation_takes_no_time() {
     let result = explore(settings(), |_| {
-        let mut result = ExperimentResult { verdict: Verdict::Pass, ..violated("Node worker", true) };
+        let mut result = violated("Node worker", true);
+        result.verdict = Verdict::Pass;
         result.state.as_mut().unwrap().violations[0].fails = false;
         result
     });

@@ -38,7 +38,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             let result = planted.experiment.judged();
             match result.verdict {
                 Verdict::Fail => failed += 1,
-                verdict => println!("  {verdict}: {} {}", planted.description, result.reasons.join("; ")),
+                verdict => println!("  {verdict}: {} {}", planted.description, result.explanation()),
             }
             cases += 1;
             if cases == CASES {

@@ -292,7 +292,7 @@ fn check_outage(
         Observation::Declared { .. } => Failure::late_or_stuck(measure, max, (outage.from, to)),
         _ => Failure::over_limit(measure, max, (outage.from, to)),
     };
-    (AssertionOutcome { verdict, detail, measure: Some(measure), failure, cause }, value)
+    (AssertionOutcome { verdict, detail, measure: Some(measure), failure, cause, error: None }, value)
 }
 
 /// For each stream: the number of lost or cut-off attempts since the fault, the total number, and the stream

@@ -119,6 +119,26 @@ fn reasons_if_valid(conditions: &Conditions, timeline: &Timeline) -> Vec<Reason>
     [reasons, untested].concat()
 }
 
+/// A reason for each condition of the plan that recoup skipped, although the plan does not mark it as optional.
+pub(crate) fn skipped_conditions(result: &ExperimentResult, plan: &Plan) -> Vec<Reason> {
+    let milestones =
+        result.milestones.iter().filter(|result| result.milestone.decides() && !result.milestone.optional);
+    let milestones =
+        milestones.map(|result| result.reason().against(parties::of_milestone(plan, &result.milestone)));
+    // `availability::untested_parts` covers the functions of a cluster.
+    let assertions = result.assertions.iter().zip(&plan.assertions).enumerate();
+    let assertions = assertions.filter(|(_, (_, assertion))| assertion.availability().is_none());
+    let assertions =
+        assertions.map(|(index, (result, _))| result.reason().against(parties::of_assertion(plan, index)));
+    let application = result.application.iter().filter(|_| plan.app.is_some());
+    let application = application.map(|result| result.whole.reason().against(parties::application(plan)));
+    let skipped = milestones
+        .chain(assertions)
+        .chain(application)
+        .filter(|reason| reason.ground.verdict == Verdict::Skipped);
+    skipped.map(|reason| reason.ground.topic.spoiled(reason.text).against(reason.ground.party)).collect()
+}
+
 /// The reasons if a precondition is unmet. Only a violated invariant or a failed maintenance procedure can
 /// then fail the experiment. Other findings are reported as inconclusive.
 fn reasons_if_invalid(
@@ -169,10 +189,9 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
     conditions.others.iter().chain(own).chain(&conditions.health).filter(has_failed).cloned()
 }
 
-/// Downgrades a finding to inconclusive. Other crates match the prefix that this adds.
+/// Downgrades a finding to inconclusive.
 fn as_secondary_finding(mut finding: Reason) -> Reason {
     finding.ground.verdict = Verdict::Inconclusive;
-    finding.text.insert_str(0, "besides, ");
     finding
 }
 

@@ -19,7 +19,7 @@ use recoup_model::{
 
 use super::{
     assertion,
-    decision::decide,
+    decision::{decide, skipped_conditions},
     evidence::{gather, node_fault::Evidence},
     growth::service_growth,
     host::{Attribution, Host},
@@ -268,16 +268,14 @@ impl LiveJudge {
     pub fn result(&self) -> ExperimentResult {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
+        let mut result = ExperimentResult::default();
+        result.id.clone_from(&plan.id);
+        result.hypothesis.clone_from(&plan.hypothesis);
+        (result.trial, result.simulated) = (plan.trial, self.simulated);
+        (result.started, result.ended) = (timeline.started(), timeline.ended());
         if let Some(reason) = &timeline.unmet {
-            return ExperimentResult {
-                id: plan.id.clone(),
-                trial: plan.trial,
-                hypothesis: plan.hypothesis.clone(),
-                simulated: self.simulated,
-                started: timeline.started(),
-                ended: timeline.ended(),
-                ..ExperimentResult::because(reason.clone())
-            };
+            result.conclude([reason.clone()]);
+            return result;
         }
         let host = Host::of(timeline);
         let mut attribution = Attribution::new(&host);
@@ -307,49 +305,32 @@ impl LiveJudge {
         let membership = membership(timeline).filter(|(_, matters)| !matters).map(|(members, _)| {
             format!("etcd's member list does not match the control plane nodes: {members}")
         });
-        let mut result = ExperimentResult {
-            id: plan.id.clone(),
-            instance: self.instance.clone(),
-            trial: plan.trial,
-            earlier: plan.earlier.clone(),
-            hypothesis: plan.hypothesis.clone(),
-            verdict: Verdict::Pass,
-            verdicts: None,
-            reasons: Vec::new(),
-            grounds: Vec::new(),
-            findings: Vec::new(),
-            simulated: self.simulated,
-            started: timeline.started(),
-            ended: timeline.ended(),
-            faults: fault_windows(timeline, &evidence),
-            milestones,
-            assertions,
-            invariants: invariants(timeline),
-            state: state.result,
-            bystanders: side_effects,
-            application: super::application::application(timeline, &mut attribution),
-            diagnostics: None,
-            streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
-            states: [state.rows, state_rows(timeline)].concat(),
-            requests: request_rows(timeline),
-            metrics: metric_moves(timeline, &windows),
-            loads: load_results(timeline),
-            services: service_growth(timeline),
-            windows,
-            decisive: decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect(),
-            flags: plan.flags.clone(),
-            cures: suggested_fixes(timeline),
-            debrief: None,
-            suspect: None,
-            machine: host.usage,
-            notes: notes
-                .chain(membership)
-                .chain(timeline.stalls.describe())
-                .chain(describe_resent(timeline))
-                .chain(switched_off::describe(&timeline.series, &timeline.stops().collect::<Vec<_>>()))
-                .chain(readings::describe_silent(timeline))
-                .collect(),
-        };
+        result.instance.clone_from(&self.instance);
+        result.earlier.clone_from(&plan.earlier);
+        result.untested.clone_from(&plan.untested);
+        result.flags.clone_from(&plan.flags);
+        result.faults = fault_windows(timeline, &evidence);
+        (result.milestones, result.assertions, result.invariants) =
+            (milestones, assertions, invariants(timeline));
+        (result.state, result.bystanders, result.machine) = (state.result, side_effects, host.usage);
+        result.application = super::application::application(timeline, &mut attribution);
+        result.streams =
+            timeline.series.iter().map(|series| stream_result(timeline, series, &windows)).collect();
+        result.states = [state.rows, state_rows(timeline)].concat();
+        result.requests = request_rows(timeline);
+        result.metrics = metric_moves(timeline, &windows);
+        result.loads = load_results(timeline);
+        result.services = service_growth(timeline);
+        result.windows = windows;
+        result.decisive = decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect();
+        result.cures = suggested_fixes(timeline);
+        result.notes = notes
+            .chain(membership)
+            .chain(timeline.stalls.describe())
+            .chain(describe_resent(timeline))
+            .chain(switched_off::describe(&timeline.series, &timeline.stops().collect::<Vec<_>>()))
+            .chain(readings::describe_silent(timeline))
+            .collect();
         let unmet = missing(timeline, &evidence).into_iter().map(|reason| {
             let failure = precondition::failure(timeline, &evidence, &reason);
             attribution.apply((reason, failure))
@@ -357,7 +338,9 @@ impl LiveJudge {
         let unmet: Vec<Reason> = unmet.collect();
         decide(&mut result, timeline, state.reasons, unmet, &mut attribution);
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
-        let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
+        let unmeasured = unmeasured(&result, timeline)
+            .or_else(|| precondition::silenced(timeline))
+            .filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
             result.add(ReasonKind::Unmeasured.of("").spoiled(reason));
         }
@@ -369,6 +352,9 @@ impl LiveJudge {
                 &mut attribution,
                 parties::cluster(plan),
             );
+        }
+        if result.verdict == Verdict::Pass {
+            skipped_conditions(&result, plan).into_iter().for_each(|reason| result.add(reason));
         }
         if result.verdict != Verdict::Fail {
             crate::availability::untested_parts(timeline).into_iter().for_each(|reason| result.add(reason));

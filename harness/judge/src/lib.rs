@@ -13,7 +13,7 @@
 //! pod may destroy data. With `--app`, each reason belongs to the cluster, the application or both, which determines
 //! `verdicts.cluster` and `verdicts.application`.
 //!
-//! **A risk fails nothing.** The inspection cannot see everything, such as a virtual IP address that moves between
+//! **A risk fails nothing,** but an untested one keeps a cluster from being called highly available. The inspection cannot see everything, such as a virtual IP address that moves between
 //! nodes. A risk is a cause only if the experiment included its event, and a function that it predicts failed. It
 //! then also explains the functions that depend on that one. For example, a new pod cannot resolve a name while DNS
 //! is down. An accepted risk excuses only the functions that it predicts.
@@ -26,6 +26,7 @@ mod application;
 mod assertion;
 mod availability;
 mod balance;
+mod conclusion;
 mod decision;
 mod drained;
 mod error;
@@ -62,6 +63,7 @@ mod symptom;
 mod unchanged;
 mod unrelated_streams;
 
+pub use conclusion::conclude;
 pub use experiment::{LiveJudge, judge};
 pub use gameday::UserImpact;
 pub use symptom::{Symptom, SymptomKind};

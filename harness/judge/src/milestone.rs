@@ -25,15 +25,16 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     };
     let prediction = timeline.plan.predictions.get(&milestone.name).cloned();
     let Some(start) = start else {
-        return MilestoneResult {
-            milestone: milestone.clone(),
-            from: timeline.ended(),
-            prediction,
-            measure: Measure::Unknown,
-            verdict: Verdict::Inconclusive,
-            cause: Some(Cause::Spoiled),
-            detail: format!("{missing}, so the milestone cannot be measured"),
-        };
+        let detail = format!("{missing}, so the milestone cannot be measured");
+        let mut result = MilestoneResult::new(
+            milestone.clone(),
+            timeline.ended(),
+            Measure::Unknown,
+            Verdict::Inconclusive,
+            detail,
+        );
+        (result.prediction, result.cause) = (prediction, Some(Cause::Spoiled));
+        return result;
     };
     let span = |later: Offset, earlier: Offset| Span(later.since(earlier));
     let (measure, why) = match find(timeline, milestone) {
@@ -75,15 +76,9 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     let detail =
         [Some(measure.to_string()), why, reason].into_iter().flatten().collect::<Vec<_>>().join("; ");
     let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);
-    MilestoneResult {
-        milestone: milestone.clone(),
-        from: start.at,
-        prediction,
-        measure,
-        verdict,
-        cause,
-        detail,
-    }
+    let mut result = MilestoneResult::new(milestone.clone(), start.at, measure, verdict, detail);
+    (result.prediction, result.cause) = (prediction, cause);
+    result
 }
 
 /// How a milestone failed, if it did. One that came too early is a wrong result.

@@ -18,6 +18,8 @@ pub(crate) struct AssertionOutcome {
     pub(crate) verdict: Verdict,
     pub(crate) detail: String,
     pub(crate) measure: Option<Measure>,
+    /// The typical error of a function that failed.
+    pub(crate) error: Option<String>,
     /// Whether the result is wrong or late. It is ignored unless the verdict is Fail or Inconclusive.
     pub(crate) failure: Failure,
     /// The cause of the result. It is ignored unless the verdict is Fail or Inconclusive.
@@ -32,6 +34,7 @@ impl AssertionOutcome {
             verdict,
             detail,
             measure: None,
+            error: None,
             failure: Failure::WrongResult,
             cause: Cause::Finding,
         }
@@ -54,9 +57,11 @@ impl AssertionOutcome {
     }
 
     pub(crate) fn named(self, topic: Topic) -> AssertionResult {
-        let AssertionOutcome { verdict, detail, measure, cause, .. } = self;
+        let AssertionOutcome { verdict, detail, measure, cause, error, .. } = self;
         let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);
-        AssertionResult { name: topic.to_string(), verdict, cause, detail, measure }
+        let mut result = AssertionResult::new(topic, verdict, detail, measure);
+        (result.cause, result.error) = (cause, error);
+        result
     }
 }
 

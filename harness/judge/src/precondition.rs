@@ -1,7 +1,7 @@
 //! Checks the preconditions for a verdict: the cluster was healthy and steady before the fault, the fault
 //! took effect, and there are enough samples.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
     cluster::{
@@ -9,7 +9,8 @@ use recoup_model::{
         observation::{NodeState, Observation, Observed},
     },
     faults::Effect,
-    plan::majority,
+    plan::{majority, node_loss::takes_node_away},
+    probes::Rate,
     record::event::Phase,
     result::{Reason, ReasonKind},
     suite::{Assertion, Pattern, When},
@@ -25,6 +26,9 @@ use crate::analysis::{
     timeline::{Series, Timeline, responses},
 };
 
+/// How long an attempt may be overdue, for example because the host stalled or its result is collected later.
+const SILENCE: Duration = Duration::from_secs(30);
+
 /// Returns a reason for each unmet precondition.
 pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason> {
     // If the experiment was aborted or never started, other reasons are only consequences.
@@ -33,8 +37,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
         found.into_iter().map(|text| ReasonKind::Leftover.of("").spoiled(text))
     };
     if let Some(reason) = &timeline.aborted {
-        let reason = ReasonKind::Aborted.of("").spoiled(format!("recoup stopped the experiment: {reason}"));
-        return std::iter::once(reason).chain(leftovers()).collect();
+        return std::iter::once(reason.clone()).chain(leftovers()).collect();
     }
     if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
         return vec![
@@ -141,6 +144,29 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
             })
         },
     )
+}
+
+/// Describes the streams that the verdict depends on, and whose attempts stop before the observation does. No failure is
+/// recorded for such a stream, which must not count as success.
+pub(crate) fn silenced(timeline: &Timeline) -> Option<String> {
+    // A slow injection, such as a vendor's operation, may last almost until the end.
+    let fault: Offset = timeline.fault().map(|fault| fault.at.min(fault.low.plus(Duration::from_secs(1))))?;
+    let lost: Vec<String> =
+        if timeline.plan.steps.iter().any(takes_node_away) { timeline.targets() } else { Vec::new() };
+    let is_silent = |series: &&Series| {
+        let Rate { period, timeout, .. } = series.stream.rate;
+        let last: Option<Offset> = series.attempts.iter().map(|attempt| attempt.done).max();
+        // A sender pod on a lost node may be unable to report.
+        !sender_pod_node(&series.stream.observation)
+            .is_some_and(|node| lost.iter().any(|target| target == node))
+            && last.is_some_and(|last| {
+                last <= fault || last.plus(period.0 + timeout.0 + SILENCE) < timeline.ended()
+            })
+    };
+    let names: Vec<&str> =
+        decisive(timeline).into_iter().filter(is_silent).map(|series| &*series.stream.name).collect();
+    (!names.is_empty())
+        .then(|| format!("the attempts of {} stop before the end of the observation", names.join(", ")))
 }
 
 /// Whether the series is an `object` stream that is readable again and is used only by `succeeds` milestones.

@@ -205,26 +205,22 @@ mod tests {
         let mut check = RegressionCheck { limits, unconfirmed_regressions: Vec::new() };
         let mut all = Vec::new();
         for value in seconds.iter().copied().map(Span::seconds) {
-            let measured = MilestoneResult {
-                milestone: milestone.clone(),
-                from: Offset(0),
-                prediction: None,
-                measure: measure(value),
-                verdict: Verdict::Pass,
-                cause: None,
-                detail: String::new(),
-            };
+            let measured = MilestoneResult::new(
+                milestone.clone(),
+                Offset(0),
+                measure(value),
+                Verdict::Pass,
+                String::new(),
+            );
             let stream = StreamResult {
                 name: "api/write/lb/reused".into(),
                 p50: Some(Span::millis(write)),
                 ..StreamResult::default()
             };
-            let mut result = ExperimentResult {
-                verdict: Verdict::Pass,
-                milestones: vec![measured],
-                streams: vec![stream],
-                ..ExperimentResult::default()
-            };
+            let mut result = ExperimentResult::default();
+            result.verdict = Verdict::Pass;
+            result.milestones = vec![measured];
+            result.streams = vec![stream];
             compare(&mut result, &check, cluster, &mut Attribution::new(&Host::default()), None);
             let suspect = result.suspect.clone();
             all.push(result);

@@ -73,7 +73,7 @@ fn was_measured(risk: &Risk, timeline: &Timeline, result: &ExperimentResult) -> 
     if let Some(gap) = relevant.next() {
         return Err(Some(gap.to_string()));
     }
-    let is_valid: bool = !result.grounds.iter().any(|ground| ground.topic.kind.is_doubt());
+    let is_valid: bool = result.is_valid();
     match is_valid && own.iter().all(|verdict| *verdict == Verdict::Pass) {
         true => Ok(()),
         false if is_valid && own.contains(&Verdict::Fail) => {

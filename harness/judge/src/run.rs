@@ -6,15 +6,15 @@ use recoup_model::{
     cluster::topology::Fingerprint,
     record::event::{Event, FORMAT, Phase, Record},
     result::{
-        ExperimentResult, Overhead, ReasonKind, RunResult,
+        ExperimentResult, Overhead, Reason, ReasonKind, RunResult,
         coverage::{Coverage, RiskResult},
-        former_reasons,
     },
     time::Offset,
     trials::repetition::repetitions,
+    upgrade,
 };
 
-use super::LiveJudge;
+use super::{LiveJudge, conclude};
 
 /// The maximum number of repetitions of one experiment that are listed as not run. A run that repeats until
 /// Ctrl-C plans thousands.
@@ -134,16 +134,19 @@ impl ResultCollector {
                     run.experiments.pop_if(|last| last.spoiled() && same(last));
                 }
                 let cluster = self.cluster.as_ref().ok_or_else(|| RecordError::NoCluster(plan.id.clone()))?;
-                let mut open = LiveJudge::new(&plan.as_of(self.format), cluster);
+                let mut open = LiveJudge::new(&upgrade::plan(plan, self.format), cluster);
                 open.push(record);
                 self.live = Some(open);
             }
             Event::ExperimentFinished { result } => {
                 let open: Option<LiveJudge> = self.live.take();
-                let result: ExperimentResult = open
+                let mut result: ExperimentResult = open
                     .as_ref()
                     .filter(|_| self.again)
                     .map_or_else(|| (**result).clone(), LiveJudge::result);
+                if self.format < FORMAT {
+                    upgrade::result(&mut result);
+                }
                 if let Some((open, cluster)) = open.zip(self.cluster.as_ref())
                     && (self.again || self.format < FIRST_FORMAT_WITH_COVERAGE)
                     && let Some((coverage, risks)) = open.coverage(&result, cluster)
@@ -155,17 +158,14 @@ impl ResultCollector {
             Event::CoverageJudged { coverage, risks } if !self.again => {
                 add_coverage(run, (**coverage).clone(), risks.clone())
             }
-            Event::ExperimentSkipped { id, hypothesis, reason } => {
+            Event::ExperimentSkipped { id, hypothesis, reasons } => {
                 run.experiments.extend(self.live.take().map(cut));
-                run.experiments.push(ExperimentResult {
-                    id: id.clone(),
-                    trial: next(&run.experiments, id),
-                    hypothesis: hypothesis.clone(),
-                    started: record.at,
-                    ended: record.at,
-                    ..ExperimentResult::because(former_reasons::of_skipped(reason))
-                });
+                let mut result: ExperimentResult =
+                    without_start(id, next(&run.experiments, id), record.at, reasons.clone());
+                result.hypothesis.clone_from(hypothesis);
+                run.experiments.push(result);
             }
+            Event::Selected { selection } => run.selection = Some(selection.clone()),
             Event::Diagnosed { diagnostics } => {
                 if let Some(last) = run.experiments.last_mut() {
                     last.diagnostics = Some((**diagnostics).clone());
@@ -228,8 +228,10 @@ impl ResultCollector {
             (Some(error), ..) => Some(error),
             (None, false, _) => Some("the record stops before this experiment began".to_owned()),
             (None, true, true) => Some("the run was interrupted before this experiment began".to_owned()),
-            // Records from the tests of recoup 0.1 also list experiments that the test filter skipped.
-            (None, true, false) => None,
+            // Without a selection, a record may list experiments that a test filter skipped.
+            (None, true, false) => {
+                run.selection.as_ref().map(|_| "the record has no result for it".to_owned())
+            }
         };
         if let Some(why) = why {
             let missing = not_run(&self.planned, &run.experiments, &why, self.last);
@@ -243,6 +245,7 @@ impl ResultCollector {
         }
         run.repetitions = repetitions(&run.experiments);
         run.overhead = overhead(&self.used);
+        conclude(&mut run);
         Ok(run)
     }
 }
@@ -258,8 +261,9 @@ fn add_coverage(run: &mut RunResult, coverage: Coverage, risks: Vec<RiskResult>)
 
 /// Judges an experiment whose record is truncated.
 fn cut(mut open: LiveJudge) -> ExperimentResult {
-    let timeline = &mut open.timeline;
-    timeline.aborted.get_or_insert_with(|| "the record stops before the experiment finished".to_owned());
+    if open.timeline.aborted.is_none() {
+        open.timeline.abort("the record stops before the experiment finished", None);
+    }
     open.result()
 }
 
@@ -287,15 +291,18 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
             1..=LISTED_TRIALS => String::new(),
             _ => return None,
         };
-        Some(ExperimentResult {
-            id: id.clone(),
-            trial: trials.current,
-            started: at,
-            ended: at,
-            ..ExperimentResult::because(ReasonKind::NotRun.of("").spoiled(format!("not run{others}: {why}")))
-        })
+        let reason: Reason = ReasonKind::NotRun.of("").spoiled(format!("not run{others}: {why}"));
+        Some(without_start(id, trials.current, at, vec![reason]))
     });
     missing.collect()
+}
+
+/// The result of an experiment that did not start.
+fn without_start(id: &str, trial: u32, at: Offset, reasons: Vec<Reason>) -> ExperimentResult {
+    let mut result = ExperimentResult::default();
+    (result.id, result.trial, result.started, result.ended) = (id.to_owned(), trial, at, at);
+    result.conclude(reasons);
+    result
 }
 
 /// The number of an experiment's next repetition. The event for a skipped experiment does not include it.

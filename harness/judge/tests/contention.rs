@@ -78,7 +78,11 @@ fn contention_hides_no_wrong_result_and_turns_no_failure_into_a_pass() {
                 wrong_results += 1;
             }
             if result.verdict == Verdict::Inconclusive {
-                assert!(result.reasons[0].starts_with("the host "), "{context}: {:?}", result.reasons);
+                assert!(
+                    result.reason_texts()[0].starts_with("the host "),
+                    "{context}: {:?}",
+                    result.reason_texts()
+                );
                 explained += 1;
             }
         }
@@ -91,7 +95,7 @@ fn contention_never_explains_a_function_that_stays_down_while_the_cluster_works(
     let mut random = SplitMix64(5);
     for name in ["etcd-unit-disabled", "pinned-proxy"] {
         for (context, result) in with_contention(&load(&stored(name))[0], &mut random) {
-            assert_eq!(result.verdict, Verdict::Fail, "{context}: {:?}", result.reasons);
+            assert_eq!(result.verdict, Verdict::Fail, "{context}: {:?}", result.reason_texts());
         }
     }
 }
@@ -103,7 +107,7 @@ fn contention_turns_no_pass_into_a_failure() {
         ["kubelet-without-etcd", "kubelet-on-frozen-server"].map(|name| load(&stored(name)).remove(0));
     for original in WITH_BUGS.iter().chain(&others) {
         for (context, result) in with_contention(original, &mut random) {
-            assert_ne!(result.verdict, Verdict::Fail, "{context}: {:?}", result.reasons);
+            assert_ne!(result.verdict, Verdict::Fail, "{context}: {:?}", result.reason_texts());
         }
     }
 }

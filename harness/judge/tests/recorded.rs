@@ -27,7 +27,7 @@ use crate::runs::all_judged;
 fn describe(result: &ExperimentResult) -> String {
     let retried = if result.spoiled() { ", may be retried" } else { "" };
     let mut text = format!("{}{retried}\n", result.verdict);
-    for reason in &result.reasons {
+    for reason in &result.reason_texts() {
         let _ = writeln!(text, "  because {reason}");
     }
     for one in &result.milestones {

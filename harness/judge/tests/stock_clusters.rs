@@ -20,7 +20,7 @@ fn a_kubelet_may_stay_with_an_unresponsive_api_server_but_not_with_a_stopped_one
     ] {
         let mut experiment = load(&stored(record)).remove(0);
         let result = experiment.judged();
-        assert_eq!(result.verdict, Verdict::Pass, "{record}: {:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{record}: {:?}", result.reason_texts());
         assert!(result.bystanders.iter().any(|effect| effect.who == worker), "{record}");
         let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": duration}});
         experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
@@ -49,7 +49,7 @@ fn a_scheduler_that_writes_after_its_release_has_timed_out_fails() {
 #[test]
 fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unscheduled() {
     let result = load(&stored("unscheduled-replacement"))[0].judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let mut known = result.violations().iter().filter_map(|violation| violation.known_issue.as_ref());
     assert!(known.any(|issue| issue.id == "kubernetes#141255"));
 }
@@ -58,16 +58,20 @@ fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unschedule
 fn judge_with_idle_cpu(name: &str, relieve: fn(&mut Processors)) -> ExperimentResult {
     let mut experiment = load(&stored(name)).remove(0);
     let result = experiment.judged();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reasons);
-    assert!(result.findings.is_empty(), "{name}: {:?}", result.findings);
-    assert!(result.reasons[0].starts_with("the host is too small"), "{name}: {:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reason_texts());
+    assert!(result.findings().next().is_none(), "{name}: {:?}", result.reasons);
+    assert!(
+        result.reason_texts()[0].starts_with("the host is too small"),
+        "{name}: {:?}",
+        result.reason_texts()
+    );
     for record in &mut experiment.records {
         if let Event::Processors(used) = &mut record.event {
             relieve(used);
         }
     }
     let result = experiment.judged();
-    assert!(!result.findings.is_empty(), "{name}");
+    assert!(result.findings().next().is_some(), "{name}");
     result
 }
 
@@ -110,7 +114,7 @@ fn timeouts_while_etcd_is_full_fail_only_if_the_host_had_idle_cpu_time() {
 #[test]
 fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
     let result = judge_with_idle_cpu("slow-on-saturated-host", |used| used.count = 64);
-    assert_eq!((result.verdict, result.findings.len()), (Verdict::Inconclusive, 2));
+    assert_eq!((result.verdict, result.findings().count()), (Verdict::Inconclusive, 2));
 }
 
 #[test]
@@ -125,9 +129,9 @@ fn an_etcd_election_fails_only_if_the_host_had_idle_cpu_time() {
 fn a_busy_host_is_the_first_reason_and_explains_the_restarts_after_it() {
     let result = load(&stored("busy-host"))[0].judged();
     assert!(
-        result.reasons[0].starts_with("the host was busy: other processes used 47 %"),
+        result.reason_texts()[0].starts_with("the host was busy: other processes used 47 %"),
         "{:?}",
-        result.reasons
+        result.reason_texts()
     );
-    assert!(result.spoiled(), "{:?}", result.findings);
+    assert!(result.spoiled(), "{:?}", result.reasons);
 }

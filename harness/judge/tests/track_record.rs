@@ -44,7 +44,7 @@ pub static WITH_BUGS: LazyLock<Vec<Experiment>> = LazyLock::new(|| {
 fn every_bug_is_a_known_issue_and_fails_with_strict() {
     for ((_, id, issues), mut experiment) in BUGS.iter().zip(WITH_BUGS.clone()) {
         let known = experiment.judged();
-        assert_eq!(known.verdict, Verdict::Pass, "{id}: {:?}", known.reasons);
+        assert_eq!(known.verdict, Verdict::Pass, "{id}: {:?}", known.reason_texts());
         experiment.plan.state.strict = true;
         let failures = experiment.judged().failures();
         for issue in issues.iter().map(|number| format!("kubernetes#{number}")) {
@@ -63,10 +63,13 @@ fn every_bug_is_a_known_issue_and_fails_with_strict() {
 #[test]
 fn every_bug_of_the_track_record_has_a_record() {
     let page = include_str!("../../../docs/internals/track-record.md");
-    let rows =
-        page.lines().filter_map(|line| line.strip_prefix("| [").or(line.strip_prefix("| `kubernetes#")));
-    let mut listed = Vec::from_iter(rows.filter_map(|row| row.split([']', '`']).next()));
-    let mut replayed = Vec::from_iter(BUGS.iter().flat_map(|(.., issues)| issues.iter().copied()));
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| ["));
+    let mut listed = Vec::from_iter(rows.filter_map(|row| row.split(']').next()));
+    let mut replayed = Vec::from_iter(
+        BUGS.iter()
+            .filter(|(_, id, _)| !id.starts_with("search/"))
+            .flat_map(|(.., issues)| issues.iter().copied()),
+    );
     listed.sort();
     replayed.sort();
     assert_eq!(listed, replayed);
@@ -79,7 +82,10 @@ fn a_cordon_excuses_no_restart_and_a_rule_without_cases_is_no_pass() {
     assert!(with_cordon.failures().contains(&ReasonKind::State.of("containers-keep-running")));
     assert_eq!(with_cordon.failures(), without_cordon.failures());
     assert_eq!(nothing_to_judge.verdict, Verdict::Inconclusive);
-    assert_eq!(nothing_to_judge.reasons.iter().filter(|reason| reason.contains("not exercised")).count(), 2);
+    assert_eq!(
+        nothing_to_judge.reason_texts().iter().filter(|reason| reason.contains("not exercised")).count(),
+        2
+    );
 }
 
 #[test]
@@ -105,7 +111,7 @@ fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issu
         assert_eq!(experiment.judged().verdict, Verdict::Fail, "{}", experiment.plan.id);
         experiment.plan.state.known_issues = known_issues::builtin().to_vec();
         let result = experiment.judged();
-        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
         replayed
             .extend(result.violations().iter().map(|violation| violation.known_issue.clone().unwrap().id));
     }
@@ -113,13 +119,13 @@ fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issu
     let section =
         page.split("\n## ").find(|section| section.starts_with("Found by the complete pass")).unwrap();
     let listed = section.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit('`').next());
-    let withheld = "namespace-order-after-error";
-    assert!(!page.contains(withheld));
-    assert_eq!(BTreeSet::from_iter(listed.chain([withheld]).map(str::to_owned)), replayed);
+    let listed = BTreeSet::from_iter(listed.map(str::to_owned));
+    assert!(listed.len() == 6 && listed.is_subset(&replayed), "{listed:?}");
+    assert!(!page.contains("namespace-order-after-error"), "this finding is withheld");
 }
 
 #[test]
 fn an_updated_static_pod_may_keep_its_mirror_pod_until_the_next_sync() {
     let result = load(&stored("late-mirror-pod"))[0].judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
 }

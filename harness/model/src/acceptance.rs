@@ -7,7 +7,6 @@ use crate::{
     defaults::number,
     limits,
     plan::selects,
-    result::{ExperimentResult, ReasonKind, Verdict},
     suite::Metadata,
     yaml::{self, ProblemCollector, SuiteError},
 };
@@ -139,18 +138,18 @@ fn is_email_address(text: &str) -> bool {
     has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
 }
 
-pub use crate::result::former_reasons::FAIL_FAST_PREFIX;
-
 /// The answer to a question.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Answer {
-    /// Every experiment that ran passed.
+    /// Every experiment that applies to the cluster passed.
     Yes,
     /// At least one experiment failed.
     No,
     /// No experiment failed, but at least one was inconclusive or skipped by `--fail-fast`.
     Unclear,
+    /// Some experiments passed, and the others could not run.
+    PartlyTested,
     /// No experiment could run.
     NotTestable,
 }
@@ -161,61 +160,26 @@ impl std::fmt::Display for Answer {
             Answer::Yes => "yes",
             Answer::No => "NO",
             Answer::Unclear => "unclear",
+            Answer::PartlyTested => "PARTLY TESTED",
             Answer::NotTestable => "NOT TESTABLE",
         })
     }
 }
 
-/// A question with its answer.
-pub struct Answered<'a> {
+/// A question with its result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Answered {
     /// The question.
-    pub question: &'a Question,
-    /// The answer to the question.
+    pub question: Question,
+    /// The result.
     pub answer: Answer,
-    /// The results of the question's experiments.
-    pub results: Vec<&'a ExperimentResult>,
 }
 
-impl AcceptanceSpec {
-    /// Answers every question from the results of a run.
-    pub fn answer<'a>(&'a self, results: &'a [ExperimentResult]) -> Vec<Answered<'a>> {
-        let answer = |question: &'a Question| {
-            let selected = |result: &&ExperimentResult| {
-                question.experiments.iter().any(|expected| selects(expected, &result.id))
-            };
-            let results: Vec<&ExperimentResult> = results.iter().filter(selected).collect();
-            let any = |verdict| results.iter().any(|result| result.verdict == verdict);
-            let mut reasons = results.iter().flat_map(|result| result.typed_reasons());
-            let answer = if any(Verdict::Fail) {
-                Answer::No
-            } else if any(Verdict::Inconclusive) || reasons.any(|reason| reason.kind() == ReasonKind::LeftOut)
-            {
-                Answer::Unclear
-            } else if any(Verdict::Pass) {
-                Answer::Yes
-            } else {
-                Answer::NotTestable
-            };
-            Answered { question, answer, results }
-        };
-        self.questions.iter().map(answer).collect()
-    }
-}
-
-/// The overall verdict, based on the `must` questions. The first match applies:
-///
-/// - Fail if any is `no`.
-/// - Inconclusive if any is `unclear`.
-/// - Pass if any is `yes`.
-/// - Skipped if none could be tested.
-pub fn verdict(answers: &[Answered<'_>]) -> Verdict {
-    let any =
-        |expected| answers.iter().any(|one| one.question.level == Level::Must && one.answer == expected);
-    match () {
-        () if any(Answer::No) => Verdict::Fail,
-        () if any(Answer::Unclear) => Verdict::Inconclusive,
-        () if any(Answer::Yes) => Verdict::Pass,
-        () => Verdict::Skipped,
+impl Question {
+    /// Whether the experiment with this ID is one of the question's.
+    pub fn covers(&self, id: &str) -> bool {
+        self.experiments.iter().any(|selector| selects(selector, id))
     }
 }
 
@@ -226,52 +190,6 @@ mod tests {
     const FILE: &str = "apiVersion: recoup/v1\nkind: Acceptance\nmetadata: {name: x}\nspec:\n  product: {vendor: v, \
         name: n, version: '1', type: distribution, website: w, documentation: d}\n  questions:\n  - question: A?\n    \
         experiments: [a, b/c]\n  - question: B?\n    level: should\n    experiments: [d]\n";
-
-    fn answers(results: &[(&str, Verdict)]) -> (Vec<Answer>, Verdict) {
-        let file = load("x.yaml", FILE).unwrap_or_else(|error| panic!("{error}"));
-        let experiments = results.iter().map(|(id, verdict)| ExperimentResult {
-            id: (*id).to_owned(),
-            verdict: *verdict,
-            ..ExperimentResult::default()
-        });
-        let experiments: Vec<ExperimentResult> = experiments.collect();
-        let answers = file.spec.answer(&experiments);
-        (answers.iter().map(|one| one.answer).collect(), verdict(&answers))
-    }
-
-    #[test]
-    fn the_worst_result_decides_and_only_skipped_results_are_not_testable() {
-        use Verdict::{Fail, Inconclusive, Pass, Skipped};
-        let of = |results| answers(results);
-        assert_eq!(of(&[("a/x", Pass), ("b/c", Skipped)]), (vec![Answer::Yes, Answer::NotTestable], Pass));
-        assert_eq!(of(&[("a/x", Pass), ("a/y", Inconclusive)]).0[0], Answer::Unclear);
-        assert_eq!(
-            of(&[("a/x", Fail), ("a/y", Inconclusive)]),
-            (vec![Answer::No, Answer::NotTestable], Fail)
-        );
-        assert_eq!(
-            of(&[("ab", Fail), ("b", Fail), ("d", Fail)]),
-            (vec![Answer::NotTestable, Answer::No], Skipped)
-        );
-        assert_eq!(of(&[]).1, Skipped);
-    }
-
-    #[test]
-    fn a_question_whose_experiments_were_left_out_by_fail_fast_is_unclear() {
-        let file = load("x.yaml", FILE).unwrap_or_else(|error| panic!("{error}"));
-        let result = |id: &str, verdict, reason: &str| ExperimentResult {
-            id: id.to_owned(),
-            verdict,
-            reasons: vec![reason.to_owned()],
-            ..ExperimentResult::default()
-        };
-        // The question of `d` is not required.
-        let skipped = result("a", Verdict::Skipped, "stopped by --fail-fast: the result of d was FAIL");
-        let mut results = vec![result("d", Verdict::Fail, "too late"), skipped];
-        assert_eq!(verdict(&file.spec.answer(&results)), Verdict::Inconclusive);
-        results.push(result("b/c", Verdict::Pass, ""));
-        assert_eq!(file.spec.answer(&results)[0].answer, Answer::Unclear);
-    }
 
     #[test]
     fn problems_are_reported_with_their_locations() {

@@ -38,6 +38,7 @@ pub mod stats;
 pub mod streams;
 pub mod suite;
 pub mod trials;
+pub mod upgrade;
 pub mod yaml;
 
 pub use recoup_action::{

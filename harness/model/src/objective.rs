@@ -371,13 +371,8 @@ mod tests {
     fn a_round_without_a_verdict_or_a_time_is_neither_good_nor_bad() {
         let objective: Objective = "a=99% within 5s over 1h".parse().unwrap();
         let met = |id: &str, verdict, measure| {
-            let gap = AssertionResult {
-                name: "gap x".into(),
-                verdict,
-                cause: None,
-                detail: String::new(),
-                measure: Some(measure),
-            };
+            let gap =
+                AssertionResult::new(crate::upgrade::topic("gap x"), verdict, String::new(), Some(measure));
             objective.is_met_by(
                 RoundOutcome::Inconclusive,
                 &ExperimentResult {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use recoup_model::{
-    acceptance::{AcceptanceFile, Answer, Answered, Level, Product, verdict},
+    acceptance::{AcceptanceFile, Answer, Answered, Level, Product},
     humanize::count,
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
@@ -26,11 +26,15 @@ pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
     for (_, warning) in warnings.iter().filter(|(applies, _)| *applies) {
         text += &format!("> **{warning}**\n\n");
     }
-    let answers = file.spec.answer(&run.experiments);
-    text += &format!("{}\n\n{}", conclusion(&answers), crate::availability::markdown(run));
+    text += &format!(
+        "{}\n\n{}{}",
+        conclusion(run),
+        crate::untested::markdown(run),
+        crate::availability::markdown(run)
+    );
     text += &head(&["question", "answer", "what happened"]);
-    for one in &answers {
-        let row = [question(one), one.answer.to_string(), explanations(one).join(" ")];
+    for one in &run.answers {
+        let row = [question(one), one.answer.to_string(), explanations(run, one).join(" ")];
         text += &format!("| {} |\n", row.map(|cell| escape(&cell)).join(" | "));
     }
     text += &crate::inspection::markdown(run);
@@ -62,33 +66,30 @@ pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
 }
 
 /// The answers as plain text, with the conclusion at the end.
-pub fn answers_terminal(file: &AcceptanceFile, run: &RunResult) -> String {
-    let answers = file.spec.answer(&run.experiments);
+pub fn answers_terminal(run: &RunResult) -> String {
     let mut text = String::new();
-    for one in &answers {
-        let missing =
-            Some(skip_reasons(one).join("; ")).filter(|text| !text.is_empty()).map(|text| sentence(&text));
-        let remark =
-            needs(one).or(missing).or(known_issues(one)).map(|text| format!(" {text}")).unwrap_or_default();
-        text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &remark)));
+    for one in &run.answers {
+        let remarks = skip_reasons(run, one).into_iter().chain(needs(one)).chain(known_issues(run, one));
+        let remark: String = remarks.map(|text| format!(" {text}")).collect();
+        text += &format!("{:<13}  {}\n", one.answer.to_string(), clean(&(question(one) + &remark)));
     }
     let simulated = if wording::simulated(run) { format!("{SIMULATED}\n") } else { String::new() };
-    format!("{text}{}\n{simulated}", conclusion(&answers))
+    format!("{text}{}{}\n{simulated}", crate::untested_terminal(run), conclusion(run))
 }
 
 /// The answers as a section of the page.
-pub(crate) fn answers_html(answers: &[Answered<'_>]) -> Markup {
+pub(crate) fn answers_html(run: &RunResult) -> Markup {
     html! {
         section {
             h2 { "Questions" }
-            p { (conclusion(answers)) }
+            p { (conclusion(run)) }
             table {
                 tr { th { "question" } th { "answer" } th { "what happened" } }
-                @for one in answers {
+                @for one in &run.answers {
                     tr {
                         td { (question(one)) }
                         td { (one.answer) }
-                        td { @for explanation in explanations(one) { (explanation) br; } }
+                        td { @for explanation in explanations(run, one) { (explanation) br; } }
                     }
                 }
             }
@@ -97,24 +98,35 @@ pub(crate) fn answers_html(answers: &[Answered<'_>]) -> Markup {
 }
 
 /// States how many required questions were tested, and their overall result.
-pub(crate) fn conclusion(answers: &[Answered<'_>]) -> String {
-    let required = answers.iter().filter(|one| one.question.level == Level::Must);
+pub(crate) fn conclusion(run: &RunResult) -> String {
+    let required = run.answers.iter().filter(|answered| answered.question.level == Level::Must);
+    let required: Vec<Answer> = required.map(|answered| answered.answer).collect();
     let (all, tested) =
-        (required.clone().count(), required.filter(|one| one.answer != Answer::NotTestable).count());
-    let result = match verdict(answers) {
-        Verdict::Pass if tested < all => {
-            "The answer to each tested question is yes; nothing is known about the others."
+        (required.len(), required.iter().filter(|answer| **answer != Answer::NotTestable).count());
+    let result: &str = match run.verdict {
+        _ if tested == 0 => {
+            return "No required question could be tested, so the product is not accepted.".to_owned();
         }
+        _ if required.contains(&Answer::No) => "The answer to at least one required question is NO.",
+        _ if required.contains(&Answer::Unclear) => {
+            "The answer to at least one required question is unclear."
+        }
+        _ if required.contains(&Answer::PartlyTested) => {
+            "At least one of them was only partly tested, so the product is not accepted."
+        }
+        _ if tested < all => "Nothing is known about the others, so the product is not accepted.",
         Verdict::Pass => "The answer to every required question is yes.",
-        Verdict::Fail => "The answer to at least one required question is NO.",
-        Verdict::Inconclusive => "The answer to at least one required question is unclear.",
-        Verdict::Skipped => return "No required question could be tested.".to_owned(),
+        _ => "The answer to each is yes, but the run is not complete, so the product is not accepted.",
     };
-    let only = if tested < all { "Only " } else { "" };
+    let only: &str = if tested < all { "Only " } else { "" };
     format!("{only}{tested} of {} could be tested. {result}", count(all, "required question"))
 }
 
-fn question(one: &Answered<'_>) -> String {
+fn results<'r>(run: &'r RunResult, answered: &Answered) -> impl Iterator<Item = &'r ExperimentResult> {
+    run.experiments.iter().filter(|result| answered.question.covers(&result.id))
+}
+
+fn question(one: &Answered) -> String {
     match one.question.level {
         Level::Must => one.question.question.clone(),
         Level::Should => format!("{} (not required)", one.question.question),
@@ -122,8 +134,8 @@ fn question(one: &Answered<'_>) -> String {
 }
 
 /// Describes each experiment behind the answer to a question. Of several repetitions, the worst is described.
-fn explanations(one: &Answered<'_>) -> Vec<String> {
-    let trials = group(one.results.iter().map(|result| (&result.id, *result))).into_iter();
+fn explanations(run: &RunResult, one: &Answered) -> Vec<String> {
+    let trials = group(results(run, one).map(|result| (&result.id, result))).into_iter();
     let worst = trials.filter_map(|(id, trials)| {
         let worst = worst(trials.iter().copied())?;
         let of = if trials.len() > 1 {
@@ -138,32 +150,30 @@ fn explanations(one: &Answered<'_>) -> Vec<String> {
             wording::summarize(worst)
         ))
     });
-    worst.chain(needs(one)).chain(known_issues(one)).collect()
+    worst.chain(needs(one)).chain(known_issues(run, one)).collect()
 }
 
-/// The reasons why the experiments of an untested question were skipped, without duplicates.
-fn skip_reasons<'a>(one: &Answered<'a>) -> Vec<&'a str> {
-    let reasons =
-        one.results.iter().filter(|_| one.answer == Answer::NotTestable).flat_map(|result| &result.reasons);
-    group(reasons.flat_map(|reason| reason.split("; ")).map(|reason| (reason, ())))
-        .into_iter()
-        .map(|(reason, _)| reason)
-        .collect()
+/// The first reason for which each experiment of a question was skipped, without duplicates.
+fn skip_reasons(run: &RunResult, answered: &Answered) -> Vec<String> {
+    let skipped = results(run, answered).filter(|result| result.verdict == Verdict::Skipped);
+    let reasons = group(skipped.filter_map(|result| Some((&result.reasons.first()?.text, ()))));
+    reasons.into_iter().map(|(reason, _)| sentence(reason)).collect()
 }
 
-/// Returns the question's `needs` text, unless it recommends an option that no skip reason mentions.
-fn needs(one: &Answered<'_>) -> Option<String> {
-    let needs = one.question.needs.as_ref().filter(|_| one.answer == Answer::NotTestable)?;
-    let reasons = skip_reasons(one).concat();
-    let is_needless = |option: &&str| needs.contains(option) && !reasons.contains(option);
-    let is_accurate =
-        !["--workload-image", "--node-agent", "--driver", "--upgrade-to"].iter().any(is_needless);
-    is_accurate.then(|| format!("To test this, recoup needs {needs}."))
+/// The question's `needs` text, if some of its experiments could not run.
+fn needs(answered: &Answered) -> Option<String> {
+    let is_open: bool = matches!(answered.answer, Answer::NotTestable | Answer::PartlyTested);
+    answered
+        .question
+        .needs
+        .as_ref()
+        .filter(|_| is_open)
+        .map(|needs| format!("To test this, recoup needs {needs}."))
 }
 
 /// The known issues behind an answer.
-fn known_issues(one: &Answered<'_>) -> Option<String> {
+fn known_issues(run: &RunResult, one: &Answered) -> Option<String> {
     let ids: BTreeSet<&str> =
-        one.results.iter().flat_map(|result| known_ids(std::slice::from_ref(result))).collect();
+        results(run, one).flat_map(|result| known_ids(std::slice::from_ref(result))).collect();
     (!ids.is_empty()).then(|| format!("Known issues: {}.", Vec::from_iter(ids).join(", ")))
 }

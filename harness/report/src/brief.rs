@@ -71,10 +71,11 @@ pub fn brief(run: &RunResult) -> String {
         let version = &cluster.kubernetes;
         out += &wrap_at(&format!("{name} ({origin}): Kubernetes {version}; {}", cluster.size()), "", WIDTH);
     }
+    out += &crate::untested::terminal(run, WIDTH);
     if run.incomplete {
         out += &format!("{INCOMPLETE}\n");
     }
-    let result = format!("{}: {}", run.verdict(), wording::counts(run));
+    let result = format!("{}: {}", run.verdict, wording::counts(run));
     let verdict = if wording::simulated(run) {
         format!("SIMULATED {result}. This proves nothing about a real cluster.\n")
     } else {
@@ -112,7 +113,7 @@ impl<'a> Blocks<'a> {
     /// Adds one entry for all experiments that did not start for the same reasons as `first`.
     fn never_began(&mut self, first: &'a ExperimentResult, names: &str) {
         self.heading(first, names);
-        let reason = first.reasons.first().map_or("", String::as_str);
+        let reason = first.reasons.first().map_or("", |reason| &reason.text);
         let known = self.causes.iter().find_map(|(id, cause)| Some((id, before_cause(reason, cause)?)));
         let summary = match known {
             Some((id, rest)) => sentence(&format!("{rest}the same cause as for {id}")),
@@ -153,7 +154,11 @@ impl<'a> Blocks<'a> {
         let summary = wording::summarize(experiment);
         let earlier = wording::earlier_attempts(experiment).map(|text| format!("- {text}"));
         if experiment.verdict == Verdict::Pass {
-            self.out += &format!("{INDENT}{}\n", first_clauses(&clean(&summary)));
+            // An outage of the user's own stream is never cut off.
+            self.out += &match wording::has_declared_outage(experiment) {
+                true => wrap_at(&summary, INDENT, WIDTH),
+                false => format!("{INDENT}{}\n", first_clauses(&clean(&summary))),
+            };
             earlier.for_each(|text| self.body([text], 1));
         } else {
             let failed = experiment.verdict == Verdict::Fail;

@@ -78,7 +78,7 @@ pub(crate) fn counts(check: &CheckResult) -> String {
 /// Whether the check has no failure, but has run only some of its required trials.
 pub(crate) fn is_partial(run: &RunResult, check: &CheckResult) -> bool {
     let is_shard = run.shard.is_some_and(|shard| shard.of > 1);
-    run.verdict() == Verdict::Pass && (is_shard || check.missing().next().is_some())
+    run.verdict == Verdict::Pass && (is_shard || check.missing().next().is_some())
 }
 
 /// The verdict in one word. PARTIAL has the exit code of PASS.
@@ -86,7 +86,7 @@ pub(crate) fn verdict_word(run: &RunResult) -> String {
     if run.check.as_ref().is_some_and(|check| is_partial(run, check)) {
         "PARTIAL".to_owned()
     } else {
-        run.verdict().to_string()
+        run.verdict.to_string()
     }
 }
 
@@ -224,17 +224,17 @@ fn coverage_notes(check: &CheckResult) -> Vec<(&'static str, String)> {
 
 /// What to do after a check that did not fully pass. The command may be empty.
 fn next_step(run: &RunResult, check: &CheckResult) -> Option<NextStep> {
-    if check.next.is_some() && run.verdict() == Verdict::Inconclusive {
+    if check.next.is_some() && run.verdict == Verdict::Inconclusive {
         return check.next.clone();
     }
-    let purpose = if run.verdict() == Verdict::Fail {
+    let purpose = if run.verdict == Verdict::Fail {
         "Reproduce each finding with its command, and fix it. To accept a finding instead, list its \
          names under `spec.accepted` in the Application file, and check that file."
     } else if !is_partial(run, check) {
         return None;
     } else if check.missing().any(|trial| trial.detail.is_empty()) {
         "To run all required trials, repeat the check without --for, or with a longer time."
-    } else if check.missing().any(|trial| trial.detail.contains("--only")) {
+    } else if check.narrowed && check.missing().next().is_some() {
         "To run all required trials, repeat the check without --only."
     } else if check.missing().next().is_some() {
         "For a complete verdict, resolve the reasons under `Not run`, and repeat the check."
@@ -290,7 +290,7 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult, detail: Detail) -> 
 
 /// The body of `summary.md`.
 pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
-    let verdict = run.verdict();
+    let verdict = run.verdict;
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
         "## recoup: {} {}\n\n{}.{incomplete}\n\n",
@@ -369,7 +369,7 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
             }
         }
     }
-    if run.verdict() == Verdict::Inconclusive {
+    if run.verdict == Verdict::Inconclusive {
         add(
             "check",
             error(),
@@ -410,7 +410,7 @@ mod tests {
             ],
             ..CheckResult::default()
         };
-        (RunResult { check: Some(check.clone()), ..RunResult::default() }, check)
+        (RunResult { verdict: Verdict::Pass, check: Some(check.clone()), ..RunResult::default() }, check)
     }
 
     #[test]

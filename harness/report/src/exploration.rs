@@ -66,12 +66,8 @@ fn notes(run: &RunResult, search: &ExplorationResult) -> Vec<String> {
     let inconclusive = run.experiments.iter().filter(|one| one.verdict == Verdict::Inconclusive);
     let mut omitted: usize = 0;
     for (index, experiment) in inconclusive.enumerate() {
-        match experiment.findings.first().or(experiment.reasons.first().filter(|_| index < LISTED)) {
-            Some(reason) => notes.push(format!(
-                "INCONCLUSIVE {}: {}",
-                experiment.id,
-                reason.trim_start_matches("besides, ")
-            )),
+        match experiment.findings().next().or(experiment.reasons.first().filter(|_| index < LISTED)) {
+            Some(reason) => notes.push(format!("INCONCLUSIVE {}: {}", experiment.id, reason.text)),
             None => omitted += 1,
         }
     }
@@ -125,12 +121,12 @@ pub(crate) fn terminal(run: &RunResult, search: &ExplorationResult) -> String {
         out.push('\n');
     }
     out.extend(notes(run, search).iter().map(|note| wrap_at(note, "  ", WIDTH).trim_start().to_owned()));
-    format!("{out}{}: {}\n", run.verdict(), counts(search))
+    format!("{out}{}: {}\n", run.verdict, counts(search))
 }
 
 /// The body of `summary.md`.
 pub(crate) fn markdown(run: &RunResult, search: &ExplorationResult) -> String {
-    let verdict = run.verdict();
+    let verdict = run.verdict;
     let mut out = format!("## recoup: {} {verdict}\n\n{}.\n\n", wording::sign(verdict), counts(search));
     for finding in &search.findings {
         out += &format!("### {}\n\n{}\n\n", escape(&heading(finding)), escape(&description(finding)));
@@ -158,7 +154,7 @@ pub(crate) fn junit(run: &RunResult, search: &ExplorationResult) -> TestSuite {
         );
     }
     if search.findings.is_empty() {
-        let status = match run.verdict() {
+        let status = match run.verdict {
             Verdict::Pass => TestCaseStatus::success(),
             _ => TestCaseStatus::non_success(NonSuccessKind::Error),
         };
@@ -171,7 +167,8 @@ pub(crate) fn junit(run: &RunResult, search: &ExplorationResult) -> TestSuite {
 /// The indices of the experiments that get a timeline in the HTML report: one for each finding.
 pub(crate) fn detailed(run: &RunResult, search: &ExplorationResult) -> std::collections::BTreeSet<usize> {
     let shows = |one: &ExperimentResult, finding: &ExplorationFinding| {
-        one.id == finding.experiment && one.reasons.iter().any(|reason| reason.ends_with(&finding.message))
+        one.id == finding.experiment
+            && one.reasons.iter().any(|reason| reason.text.ends_with(&finding.message))
     };
     search
         .findings
@@ -183,7 +180,7 @@ pub(crate) fn detailed(run: &RunResult, search: &ExplorationResult) -> std::coll
 /// The first screen of the HTML report.
 pub(crate) fn html(run: &RunResult, search: &ExplorationResult) -> Markup {
     html! {
-        header { h1 { (chip(run.verdict())) " " (sentence(&counts(search))) } }
+        header { h1 { (chip(run.verdict)) " " (sentence(&counts(search))) } }
         @for finding in &search.findings {
             h2 { (heading(finding)) }
             p { (description(finding)) " Its timeline is below, under " code { (finding.experiment) } "." }

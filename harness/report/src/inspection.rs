@@ -40,14 +40,32 @@ fn entry(result: &RiskResult) -> String {
 }
 
 fn uninspected(inspection: &Inspection) -> impl Iterator<Item = String> {
-    inspection.uninspected.iter().map(|what| format!("not inspected: {what}"))
+    inspection.uninspected.iter().map(|what| format!("not inspected: {what}")).chain(unmatched(inspection))
+}
+
+fn unmatched(inspection: &Inspection) -> impl Iterator<Item = String> {
+    inspection
+        .unmatched
+        .iter()
+        .map(|entry| format!("warning: an entry of --accept-risks matches no risk: {entry}"))
 }
 
 /// The progress of a run: a summary, and what recoup could not inspect. The risks follow with the results.
 pub fn inspection_lines(inspection: &Inspection) -> Vec<String> {
-    let Inspection { cluster, risks, duration, .. } = inspection;
-    let summary =
-        format!("inspected the configuration of {cluster} in {duration}: {}", count(risks.len(), "risk"));
+    let Inspection { cluster, risks, unread, duration, .. } = inspection;
+    let summary: String = match (unread.len(), risks.len()) {
+        (0, risks) => {
+            format!("inspected the configuration of {cluster} in {duration}: {}", count(risks, "risk"))
+        }
+        (failed, 0) => {
+            format!("the risks of {cluster} are unknown, because {} failed", count(failed, "read"))
+        }
+        (failed, risks) => format!(
+            "{cluster} has at least {}; more are possible, because {} failed",
+            count(risks, "risk"),
+            count(failed, "read")
+        ),
+    };
     std::iter::once(summary).chain(uninspected(inspection)).collect()
 }
 
@@ -63,37 +81,27 @@ pub fn inspection_text(inspection: &Inspection) -> String {
     lines.join("\n") + "\n\n"
 }
 
-/// The risks for which `is_shown` is true, each with its entry. The shards of a run have the same risks.
-fn risks(run: &RunResult, is_shown: impl Fn(&Risk, Option<&RiskResult>) -> bool) -> Vec<String> {
-    let mut judged: Vec<&RiskResult> = run.risks.iter().collect();
-    judged.sort_by_key(|result| result.status);
-    let judged = judged.into_iter().filter(|result| is_shown(&result.risk, Some(result))).map(entry);
-    let unjudged = run.inspections.iter().flat_map(|inspection| &inspection.risks).filter(|risk| {
-        is_shown(risk, None) && run.risks.iter().all(|result| result.risk.evidence != risk.evidence)
-    });
+/// The entries of the risks that the availability table does not list, and for which `is_shown` is true.
+fn risks(run: &RunResult, is_shown: impl Fn(&Risk) -> bool) -> Vec<String> {
+    let mut shown: Vec<&RiskResult> =
+        run.risks.iter().filter(|result| is_shown(&result.risk) && !lists(run, result)).collect();
+    shown.sort_by_key(|result| result.status);
     let mut seen: BTreeSet<String> = BTreeSet::new();
-    judged
-        .chain(unjudged.map(|risk| format!("risk: {risk}")))
-        .filter(|entry| seen.insert(entry.clone()))
-        .collect()
+    shown.into_iter().map(entry).filter(|entry| seen.insert(entry.clone())).collect()
 }
 
 /// The entries of a report file, without the risks that the availability table lists.
 fn entries(run: &RunResult) -> Vec<String> {
     let unread: BTreeSet<String> = run.inspections.iter().flat_map(uninspected).collect();
-    risks(run, |_, result| !result.is_some_and(|result| lists(run, result)))
-        .into_iter()
-        .chain(unread)
-        .collect()
+    risks(run, |_| true).into_iter().chain(unread).collect()
 }
 
 /// The risks that are not already printed as the cause of a failure.
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
     let printed: BTreeSet<&String> =
         run.experiments.iter().flat_map(|result| &result.cures).map(|fix| &fix.outage).collect();
-    let entries: Vec<String> = risks(run, |risk, result| {
-        !printed.contains(&risk.evidence) && !result.is_some_and(|result| lists(run, result))
-    });
+    let mut entries: Vec<String> = risks(run, |risk| !printed.contains(&risk.evidence));
+    entries.extend(BTreeSet::from_iter(run.inspections.iter().flat_map(unmatched)));
     section("", entries.iter().map(|entry| wrap_at(entry, "      ", width).trim_start().to_owned()), "\n")
 }
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, Rfc3339Timestamp, TestCase, TestCaseStatus, TestRerun, TestSuite};
 use recoup_model::{
-    result::{ExperimentResult, Measure, RunResult, Verdict},
+    result::{ExperimentResult, Measure, ReasonKind, RunResult, Verdict},
     time::Offset,
     trials::repetition::group,
+    upgrade::LAST_WITHOUT_VERDICT,
 };
 
 use crate::{ReportError, distributions, metrics, repetition, wording};
@@ -24,25 +25,8 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
     report.add_test_suites(run.check.iter().map(|check| crate::check::junit(run, check)));
     report.add_test_suites(run.exploration.iter().map(|search| crate::exploration::junit(run, search)));
     for (area, experiments) in areas {
-        let mut suite = TestSuite::new(named(area));
-        for (name, value) in [
-            ("run", run.run.clone()),
-            ("recoup", run.recoup.clone()),
-            ("started", run.started.clone()),
-            ("seed", run.seed.to_string()),
-            ("simulated", simulated.to_string()),
-            ("incomplete", run.incomplete.to_string()),
-        ] {
-            suite.add_property((name, value.as_str()));
-        }
-        for (number, cluster) in run.clusters.iter().enumerate() {
-            suite.add_property((format!("cluster.{}", number + 1), wording::describe_cluster(cluster)));
-        }
         let delay = experiments.first().map(|first| first.started.since(Offset::default()));
-        suite.timestamp = run.started.parse().ok().and_then(|start: Rfc3339Timestamp| {
-            let first = start.timestamp().checked_add(delay.unwrap_or_default()).ok()?;
-            Rfc3339Timestamp::new(first, start.offset()).ok()
-        });
+        let mut suite: TestSuite = suite(run, named(area), delay.unwrap_or_default());
         suite.set_time(experiments.iter().map(|e| e.ended.since(e.started)).sum());
         for experiment in experiments {
             // CI tools track a test case across runs by its name, so the name must not change.
@@ -52,11 +36,66 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         report.add_test_suite(suite);
     }
     report.add_test_suites(crate::inspection::junit(run).filter(|_| run.exploration.is_none()));
+    let is_search: bool = run.check.is_some() || run.exploration.is_some();
+    report.add_test_suites(
+        (!is_search && run.format > LAST_WITHOUT_VERDICT).then(|| verdict_suite(run, named("verdict"))),
+    );
     let text = report.to_string()?;
     // The schema does not allow this attribute on the root.
     let text = text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
     // XML forbids these two characters, in addition to the control characters that quick_junit removes.
     Ok(text.replace(['\u{fffe}', '\u{ffff}'], ""))
+}
+
+/// An empty suite with the run's properties, which began `delay` after the run.
+fn suite(run: &RunResult, name: String, delay: Duration) -> TestSuite {
+    let mut suite = TestSuite::new(name);
+    for (name, value) in [
+        ("run", run.run.clone()),
+        ("recoup", run.recoup.clone()),
+        ("started", run.started.clone()),
+        ("seed", run.seed.to_string()),
+        ("simulated", wording::simulated(run).to_string()),
+        ("incomplete", run.incomplete.to_string()),
+    ] {
+        suite.add_property((name, value.as_str()));
+    }
+    for (number, cluster) in run.clusters.iter().enumerate() {
+        suite.add_property((format!("cluster.{}", number + 1), wording::describe_cluster(cluster)));
+    }
+    suite.timestamp = run.started.parse().ok().and_then(|start: Rfc3339Timestamp| {
+        Rfc3339Timestamp::new(start.timestamp().checked_add(delay).ok()?, start.offset()).ok()
+    });
+    suite
+}
+
+fn status_of(verdict: Verdict) -> TestCaseStatus {
+    match verdict {
+        Verdict::Pass => TestCaseStatus::success(),
+        Verdict::Skipped => TestCaseStatus::skipped(),
+        Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
+        Verdict::Fail => TestCaseStatus::non_success(NonSuccessKind::Failure),
+    }
+}
+
+/// A suite with one case, which passes only if the exit code is 0. Its text says what was not tested.
+fn verdict_suite(run: &RunResult, name: String) -> TestSuite {
+    let mark: &str = if wording::simulated(run) { "SIMULATED: " } else { "" };
+    let mut lines: Vec<String> = vec![format!("{mark}{}: {}", run.verdict, wording::counts(run))];
+    lines.extend((!run.answers.is_empty()).then(|| crate::acceptance::conclusion(run)));
+    lines.extend(run.availability.iter().map(crate::availability::conclusion));
+    lines.extend(crate::untested::entries(run).iter().map(|entry| format!("Not tested: {entry}")));
+    let mut status: TestCaseStatus =
+        status_of(if run.verdict == Verdict::Skipped { Verdict::Inconclusive } else { run.verdict });
+    status
+        .set_message(lines[0].as_str())
+        .set_type(run.verdict.to_string().to_lowercase())
+        .set_description(lines.join("\n"));
+    let mut case = TestCase::new("run", status);
+    case.set_classname("verdict").set_time(Duration::ZERO).set_system_out(lines.join("\n"));
+    let mut suite: TestSuite = suite(run, name, Duration::ZERO);
+    suite.add_test_case(case);
+    suite
 }
 
 struct Case<'a> {
@@ -76,18 +115,13 @@ impl Case<'_> {
         let is_inconclusive =
             self.experiment.verdict == Verdict::Inconclusive && self.verdict == Verdict::Fail;
         let verdict = if is_inconclusive { Verdict::Inconclusive } else { self.verdict };
-        let mut status = match verdict {
-            Verdict::Pass => TestCaseStatus::success(),
-            Verdict::Skipped => TestCaseStatus::skipped(),
-            Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
-            Verdict::Fail => TestCaseStatus::non_success(NonSuccessKind::Failure),
-        };
+        let mut status: TestCaseStatus = status_of(verdict);
         if verdict != Verdict::Pass {
             status.set_message(format!("{}{}", if simulated { "SIMULATED: " } else { "" }, self.detail));
         }
         if matches!(verdict, Verdict::Inconclusive | Verdict::Fail) {
             status.set_type(verdict.to_string().to_lowercase());
-            let reasons = self.experiment.reasons.join("\n");
+            let reasons = self.experiment.reason_texts().join("\n");
             status.set_description(if reasons.is_empty() { self.detail.to_owned() } else { reasons });
         }
         let mut case = TestCase::new(format!("{}{trial}", self.name), status);
@@ -123,7 +157,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
         let observed = Vec::new();
         Case { experiment, name, verdict, detail, measure: None, limits, observed }
     };
-    let reasons = experiment.reasons.join("; ");
+    let reasons = experiment.explanation();
     if experiment.verdict == Verdict::Skipped {
         return vec![case("experiment", Verdict::Skipped, &reasons).write(trial, simulated)];
     }
@@ -155,11 +189,8 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     }
     let coverage = crate::state::coverage(experiment).unwrap_or_default();
     if experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty()) {
-        let grounds = experiment
-            .grounds
-            .iter()
-            .filter(|ground| ground.topic.kind == recoup_model::result::ReasonKind::State);
-        let verdict = grounds.map(|ground| ground.verdict).max().unwrap_or(Verdict::Pass);
+        let reasons = experiment.reasons.iter().filter(|reason| reason.kind() == ReasonKind::State);
+        let verdict = reasons.map(|reason| reason.ground.verdict).max().unwrap_or(Verdict::Pass);
         let observed = vec![crate::state::text(experiment, "", 120, &mut Default::default())];
         cases.push(Case { observed, ..case("state", verdict, &coverage) });
     }

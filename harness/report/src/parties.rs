@@ -32,7 +32,7 @@ pub(crate) fn verdicts(group: &Group) -> [Verdict; 2] {
 
 /// The first reason for the worst verdict. Empty if both the cluster and the application passed.
 pub(crate) fn reason(group: &Group) -> String {
-    let reasons = group.worst.typed_reasons();
+    let reasons = group.worst.reasons.clone();
     match reasons.iter().find(|one| one.ground.verdict == group.worst.verdict).or(reasons.first()) {
         Some(reason) => wording::words(reason).to_owned(),
         None if verdicts(group)[1] == Verdict::Skipped => "the application was not checked".to_owned(),

@@ -72,13 +72,14 @@ fn body(run: &RunResult) -> String {
     let simulated = wording::simulated(run);
     let warning = if simulated { format!("> **{SIMULATED}**\n\n") } else { String::new() };
     let mark = if simulated { "SIMULATED " } else { "" };
-    let verdict = run.verdict();
+    let verdict = run.verdict;
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
         "{warning}## recoup: {} {mark}{verdict}\n\n{}.{incomplete}\n\n",
         wording::sign(verdict),
         wording::counts(run)
     );
+    out += &crate::untested::markdown(run);
     out.extend(next_after_run(run).map(|next| format!("**Next:** {next}\n\n")));
     out += &crate::availability::markdown(run);
     let mut groups = Group::all(run);
@@ -262,7 +263,7 @@ fn details(experiment: &ExperimentResult, name: &str) -> String {
         out += &format!("Hypothesis: {}\n\n", escape(&sentence(&experiment.hypothesis)));
     }
     let mut lines: Vec<String> =
-        experiment.reasons.iter().map(|reason| format!("**{}**", escape(reason))).collect();
+        experiment.reasons.iter().map(|reason| format!("**{}**", escape(&reason.text))).collect();
     lines.extend(wording::violations(experiment).iter().map(|line| escape(line)));
     lines.extend(wording::warnings(experiment).iter().map(|line| escape(line)));
     lines.extend(predicted::missed(experiment).iter().map(|line| escape(line)));

@@ -46,12 +46,13 @@ pub fn terminal(run: &RunResult) -> String {
     if let Some(check) = &run.check {
         return format!("{out}\n{}", crate::check::terminal(run, check, Detail::Full));
     }
+    out += &crate::untested::terminal(run, WIDTH);
     if run.incomplete {
         out += &format!("{INCOMPLETE}\n");
     }
     out.extend(next_after_run(run).map(|next| format!("Next: {next}\n")));
     let prefix = if simulated { "SIMULATED " } else { "" };
-    out += &format!("{prefix}{}: {}\n", run.verdict(), wording::counts(run));
+    out += &format!("{prefix}{}: {}\n", run.verdict, wording::counts(run));
     if simulated {
         out += &format!("\n{SIMULATED}\n");
     }

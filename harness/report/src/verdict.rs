@@ -17,7 +17,7 @@ pub(crate) fn with_verdict(body: &str, next: &str, verdict: &str) -> String {
 /// What to do after a run of experiments that did not pass.
 pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
     let mut inconclusive = run.experiments.iter().filter(|result| result.verdict == Verdict::Inconclusive);
-    match run.verdict() {
+    match run.verdict {
         Verdict::Inconclusive
             if inconclusive.clone().next().is_some() && inconclusive.all(|result| result.blames_host()) =>
         {
@@ -26,6 +26,9 @@ pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
             )
         }
         Verdict::Fail => Some("Open the run's report.html to see the timeline of each failure."),
+        Verdict::Inconclusive | Verdict::Skipped if run.untested.iter().any(|untested| untested.required) => {
+            Some("Supply what is missing, or select only the experiments that you need.")
+        }
         Verdict::Inconclusive if !run.incomplete => Some(
             "Fix the cause of each inconclusive experiment, then run \
     it again.",

@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     cluster::topology::Fingerprint,
     humanize,
-    plan::node_loss::UNTESTED_PREFIX,
     remedy::Remedy,
     result::{
         ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, Reason, ReasonKind, RunResult,
@@ -299,15 +298,20 @@ fn declared(experiment: &ExperimentResult) -> impl Iterator<Item = &StreamResult
     experiment.streams.iter().filter(move |one| one.outage_means.is_some() && !fails_at_first(one))
 }
 
-fn has_declared_outage(experiment: &ExperimentResult) -> bool {
+pub(crate) fn has_declared_outage(experiment: &ExperimentResult) -> bool {
     declared(experiment).any(|stream| outages_since(stream, fault_time(experiment)).next().is_some())
 }
 
 /// Returns a clause for the longest outage of each declared stream since the fault, and one clause for the
 /// streams without an outage.
 pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
+    declared_outages_except(experiment, None)
+}
+
+fn declared_outages_except(experiment: &ExperimentResult, omitted: Option<&str>) -> Vec<String> {
     let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
-    let declared: Vec<&StreamResult> = declared(experiment).collect();
+    let declared: Vec<&StreamResult> =
+        declared(experiment).filter(|stream| Some(&*name(stream)) != omitted).collect();
     let mut clauses = Vec::new();
     let mut calm = Vec::new();
     for senders in declared.chunk_by(|a, b| name(a) == name(b)) {
@@ -351,9 +355,17 @@ pub(crate) fn words(reason: &Reason) -> &str {
 
 /// Summarizes an experiment in one sentence.
 pub fn summarize(experiment: &ExperimentResult) -> String {
-    let reason = experiment.reasons.first().map_or("no reason was recorded", String::as_str);
+    let reason = experiment.reasons.first().map_or("no reason was recorded", words);
+    // The outages of the user's own streams are part of every summary.
+    let with_own_outages = |text: String| {
+        let own = if has_declared_outage(experiment) { declared_outages(experiment) } else { Vec::new() };
+        sentence(&[vec![text], own].concat().join("; "))
+    };
     if matches!(experiment.verdict, Verdict::Skipped | Verdict::Inconclusive) {
-        return sentence(experiment.typed_reasons().first().map_or(reason, words));
+        return with_own_outages(reason.to_owned());
+    }
+    if experiment.has_reason(ReasonKind::Quorum) {
+        return sentence(&format!("recoup did not inject the fault: {reason}"));
     }
     if let Some(debrief) = &experiment.debrief {
         return sentence(&crate::debrief::summary(experiment.verdict, debrief));
@@ -362,7 +374,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let (missed, reached): (Vec<&MilestoneResult>, Vec<&MilestoneResult>) =
         key_milestones(experiment).into_iter().partition(|one| failed(one.verdict));
     if let Some(summary) = crate::availability::summary(experiment) {
-        return sentence(&summary);
+        return with_own_outages(summary);
     }
     // Invariants come first, because data loss is worse than slow recovery.
     let invariants = experiment.invariants.iter().filter(|one| failed(one.verdict));
@@ -379,13 +391,14 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     parts.extend(missed.into_iter().take(2).map(describe_milestone));
     let slower = regressions(experiment);
     parts.extend((!slower.is_empty()).then(|| format!("slower than the baseline: {}", slower.join(", "))));
-    if parts.is_empty() {
-        let assertion = experiment.assertions.iter().find(|one| failed(one.verdict));
-        parts.extend(assertion.map(|one| one.detail.clone()));
-    }
+    let assertion = experiment.assertions.iter().find(|one| parts.is_empty() && failed(one.verdict));
+    parts.extend(assertion.map(|one| one.detail.clone()));
+    // A failed `gap` has already named its stream's outage.
+    let gap = assertion.filter(|one| one.kind() == ReasonKind::Gap);
+    let described: Option<&str> = gap.map(|gap| gap.topic.subject.trim_end_matches("/*"));
     if parts.is_empty() && failed(experiment.verdict) {
-        let failure = experiment.typed_reasons().into_iter().find(|one| failed(one.ground.verdict));
-        parts.push(failure.map_or_else(|| reason.to_owned(), |one| one.text));
+        let failure = experiment.reasons.iter().find(|reason| failed(reason.ground.verdict));
+        parts.push(failure.map_or(reason, |failure| &failure.text).to_owned());
     }
     parts.extend(experiment.loads.iter().filter_map(|load| Some(load.capacity.as_ref()?.words.clone())));
     let grown =
@@ -411,12 +424,8 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         has_declared_outage(experiment).then(|| if failed(experiment.verdict) { parts.len() } else { 0 });
     parts.extend(api);
     parts.extend(reached.into_iter().take(2).map(describe_milestone));
-    // A failed `gap` has already named its stream's outage.
-    let said =
-        parts.first().and_then(|first| first.split([':', '/']).next()).map(|stream| format!("{stream}:"));
-    let is_new = |clause: &String| said.as_ref().is_none_or(|said| !clause.starts_with(said));
     let own = own.unwrap_or(parts.len());
-    parts.splice(own..own, declared_outages(experiment).into_iter().filter(is_new));
+    parts.splice(own..own, declared_outages_except(experiment, described));
     parts.extend(workload);
     let mut compared = experiment.assertions.iter().filter(|one| one.kind() == ReasonKind::Baseline);
     if experiment.verdict == Verdict::Pass && compared.next().is_some() {
@@ -430,7 +439,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
 
 /// The reasons that say more than the experiment's [`summarize`]d sentence.
 pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
-    let reasons = experiment.typed_reasons().into_iter();
+    let reasons = experiment.reasons.iter().cloned();
     if experiment.verdict != Verdict::Fail {
         return reasons.skip(1).collect();
     }
@@ -480,7 +489,7 @@ pub(crate) fn bystanders(experiment: &ExperimentResult) -> impl Iterator<Item = 
     let others = experiment
         .bystanders
         .iter()
-        .filter(|one| !experiment.reasons.iter().any(|reason| reason.contains(&one.detail)));
+        .filter(|one| !experiment.reasons.iter().any(|reason| reason.text.contains(&one.detail)));
     others.map(|one| format!("{SIDE_EFFECT}: {}", one.detail))
 }
 
@@ -496,9 +505,11 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     if experiment.never_began() {
         return Vec::new();
     }
-    let reasons = experiment.typed_reasons();
+    let reasons = &experiment.reasons;
     let named = |topic: &Topic| reasons.iter().any(|reason| reason.ground.topic == *topic);
-    let known = |detail: &str| !detail.is_empty() && experiment.reasons.iter().any(|r| r.contains(detail));
+    let known = |detail: &str| {
+        !detail.is_empty() && experiment.reasons.iter().any(|reason| reason.text.contains(detail))
+    };
     // A milestone without a budget matters only in an inconclusive experiment.
     let matters =
         |one: &&MilestoneResult| budget(one).is_some() || experiment.verdict == Verdict::Inconclusive;
@@ -517,25 +528,11 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     violations.map(|(name, verdict, detail)| format!("{} {name}: {detail}", sign(verdict))).collect()
 }
 
-/// Returns a warning for each milestone whose budget could not be predicted, followed by suggested fixes and
-/// notes on the application.
+/// Returns what the experiment omitted, followed by suggested fixes and notes on the application.
 pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
-    let unjudged = |one: &&MilestoneResult| {
-        one.milestone.within == Some(Within::Predicted) && one.budget().is_none() && !experiment.never_began()
-    };
-    let warn = |one: &MilestoneResult| {
-        let name = format!("{}: ", one.milestone.name);
-        let why = experiment.notes.iter().find_map(|note| note.strip_prefix(&name));
-        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        format!("warning: {name}{}, but this milestone has no budget{why}", time(&one.measure))
-    };
-    experiment
-        .milestones
-        .iter()
-        .filter(unjudged)
-        .map(warn)
-        .chain(crate::availability::untested(experiment))
-        .chain(experiment.notes.iter().filter(|note| note.starts_with(UNTESTED_PREFIX)).cloned())
+    crate::availability::untested(experiment)
+        .into_iter()
+        .chain(experiment.untested.iter().map(|what| format!("not tested on this cluster: {what}")))
         // The list above the availability table has the causes of such an experiment.
         .chain(cures(experiment).skip(if crate::availability::has_row(experiment) {
             experiment.causes().len()

@@ -16,7 +16,7 @@ use recoup_model::{
 use crate::fixtures::*;
 
 /// A run that took each control plane node and one worker away. The assertions in `failed` failed for the second node.
-fn failover(failed: &[&str]) -> RunResult {
+pub fn failover(failed: &[&str]) -> RunResult {
     let cluster = fingerprint();
     let results = (1..)
         .zip(cluster.with_role(NodeRole::ControlPlane).chain(cluster.with_role(NodeRole::Worker).take(1)))
@@ -56,6 +56,7 @@ fn failover(failed: &[&str]) -> RunResult {
 
 #[track_caller]
 fn expect(run: &RunResult, texts: &[&str]) {
+    let run = &concluded(run.clone());
     for report in [
         recoup_report::brief(run),
         recoup_report::terminal(run),
@@ -111,17 +112,15 @@ fn missing_heartbeats_point_at_the_kubeconfig_only_if_the_api_worked() {
 #[test]
 fn a_side_effect_or_a_busy_host_is_reported_as_what_it_is() {
     let mut run = failover(&[]);
-    run.experiments[1].add(
-        ReasonKind::LeaderMoves.of("").failed("side effect: etcd elected a leader; no fault explains it"),
-    );
+    run.experiments[1].add(ReasonKind::LeaderMoves.of("").failed("side effect: etcd elected a leader"));
     expect(
         &run,
         &["no function failed, but failover/control-plane/2 failed (side effect: etcd elected a leader)."],
     );
-    assert!(!recoup_report::summary(&run).contains("Not highly available"));
+    assert!(!recoup_report::summary(&concluded(run.clone())).contains("Not highly available"));
     run.experiments[1].conclude([ReasonKind::BusyMachine.of("").spoiled("the host was busy")]);
     expect(&run, &["not confirmed: the host was busy or too small, and there is no complete result"]);
-    assert!(recoup_report::brief(&run).contains("Next: The host was busy or too small."));
+    assert!(recoup_report::brief(&concluded(run)).contains("Next: The host was busy or too small."));
 }
 
 #[test]
@@ -132,19 +131,19 @@ fn a_missing_or_invalid_row_confirms_nothing() {
     invalid.experiments[1].add(ReasonKind::NoEffect.of("stopNode").spoiled("the node kept running"));
     let mut untested = failover(&[]);
     untested.experiments[1].assertions.retain(|assertion| assertion.name != "available dns");
-    for run in [missing, invalid, untested] {
-        expect(
-            &run,
-            &["High availability is not confirmed: there is no complete result for control-plane2."],
-        );
-    }
+    expect(
+        &invalid,
+        &["High availability is not confirmed: there is no complete result for control-plane2."],
+    );
+    expect(&missing, &["Partly tested: ", "The selected experiments do not cover control-plane2."]);
+    expect(&untested, &["Partly tested: ", "do not cover all functions without control-plane2."]);
 }
 
 #[test]
 fn the_control_plane_alone_confirms_nothing() {
     let mut run = failover(&[]);
     run.experiments.pop();
-    expect(&run, &["there is no complete result for a worker."]);
+    expect(&run, &["Partly tested: ", "do not cover a worker."]);
 }
 
 #[test]
@@ -153,8 +152,7 @@ fn isolated_nodes_and_a_protected_quorum_are_in_the_conclusion() {
     run.experiments[0].faults[0].key = "isolate".into();
     expect(&run, &["Highly available:", "Reboots were not tested."]);
     run.experiments = vec![bare("failover/control-plane/1", "h", Verdict::Pass, 0.0, 9.0)];
-    run.experiments[0]
-        .add(ReasonKind::Quorum.of("").failed("etcd would lose its quorum; that is the result"));
+    run.experiments[0].add(ReasonKind::Quorum.of("").failed("etcd would lose its quorum"));
     expect(&run, &["Not highly available: etcd would lose its quorum."]);
 }
 
@@ -162,8 +160,11 @@ fn isolated_nodes_and_a_protected_quorum_are_in_the_conclusion() {
 fn a_run_with_another_failure_is_not_called_highly_available() {
     let mut run = failover(&[]);
     run.experiments.push(bare("etcd/manifest-removed", "h", Verdict::Fail, 0.0, 9.0));
-    expect(&run, &["1 other experiment failed, but no function depends on a single tested node"]);
-    assert!(!recoup_report::summary(&run).contains("Highly available"));
+    expect(
+        &run,
+        &["not confirmed: 1 other experiment failed. Otherwise, no function depends on a single tested node"],
+    );
+    assert!(!recoup_report::summary(&concluded(run.clone())).contains("Highly available"));
 }
 
 #[test]
@@ -178,11 +179,16 @@ fn a_merged_run_has_a_separate_conclusion_for_each_version() {
     run.clusters.push(cluster);
     run.experiments.push(refused);
     expect(&run, &["): Highly available:", "(v1.99.0): Not highly available: etcd would lose its quorum."]);
-    assert!(!recoup_report::summary(&run).contains("Not run"));
+    assert!(!recoup_report::summary(&concluded(run.clone())).contains("Not run"));
 }
 
 /// Adds a risk that was tested on its node if `tested`, and that a failure of DNS confirms if `confirmed`.
-fn add_risk(run: &mut RunResult, evidence: &str, (tested, confirmed): (bool, bool), accepted: Option<&str>) {
+pub fn add_risk(
+    run: &mut RunResult,
+    evidence: &str,
+    (tested, confirmed): (bool, bool),
+    accepted: Option<&str>,
+) {
     let nodes = run.experiments[1].faults[0].targets.clone();
     let risk = Risk {
         rule: "single-node".into(),
@@ -214,6 +220,7 @@ fn a_confirmed_risk_comes_first_is_printed_once_and_is_tied_to_its_cell() {
         &run,
         &["Confirmed: DNS failed for at least 60 s without", "Scheduling failed without control-plane2."],
     );
+    let run = concluded(run);
     let brief = recoup_report::brief(&run);
     assert!(brief.contains("[1]  Both DNS pods share a node. Fix it."), "{brief}");
     assert_eq!(brief.matches("Both DNS pods").count(), 1, "{brief}");
@@ -249,8 +256,8 @@ fn a_function_that_fails_without_any_control_plane_node_is_named_once() {
     let mut run = failover(&["available dns"]);
     for number in [0, 2] {
         let (id, faults) = (run.experiments[number].id.clone(), run.experiments[number].faults.clone());
-        run.experiments[number] =
-            recoup_model::result::ExperimentResult { id, faults, ..run.experiments[1].clone() };
+        run.experiments[number] = run.experiments[1].clone();
+        (run.experiments[number].id, run.experiments[number].faults) = (id, faults);
     }
     expect(&run, &["Not highly available: DNS fails whichever control plane node is lost."]);
 }

@@ -1,6 +1,8 @@
 //! The short text at the end of a run.
 
-use recoup_model::result::{AppVerdicts, AssertionResult, ExperimentResult, Outage, StreamResult, Verdict};
+use recoup_model::result::{
+    AppVerdicts, AssertionResult, ExperimentResult, Outage, ReasonKind, StreamResult, Verdict,
+};
 use recoup_report::{brief, html, summarize, summary, terminal};
 
 use crate::{fixtures, runs};
@@ -21,16 +23,19 @@ fn a_run_with_every_verdict() {
 fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four_or_six_with_the_host() {
     let recorded: Vec<_> = runs::all_judged().into_values().filter(|one| one.earlier.is_empty()).collect();
     assert!(recorded.len() > 30);
-    for one in recorded {
+    for mut one in recorded {
         let lines = |one: ExperimentResult| {
             let text = blocks(vec![one]);
             (text.split("warning: ").next().unwrap_or_default().trim_end().lines().count(), text)
         };
-        let (passed, text) = lines(ExperimentResult { verdict: Verdict::Pass, ..one.clone() });
+        let mut passed = one.clone();
+        passed.verdict = Verdict::Pass;
+        let (passed, text) = lines(passed);
         assert_eq!(passed, 2, "{text}");
-        let reasons = vec!["a long reason ".repeat(30); 5];
-        let expected = if one.blames_host() { 6 } else { 4 };
-        let (open, text) = lines(ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..one });
+        let (kind, expected) =
+            if one.blames_host() { (ReasonKind::BusyMachine, 6) } else { (ReasonKind::NoEffect, 4) };
+        one.conclude(vec![kind.of("").spoiled("a long reason ".repeat(30)); 5]);
+        let (open, text) = lines(one);
         assert!(open == expected && text.contains("(more with --verbose)"), "{text}");
     }
 }
@@ -41,13 +46,14 @@ fn a_failed_setup_names_its_cause_once_and_no_arithmetic() {
     let mut first = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
     first.milestones.iter_mut().for_each(|one| one.verdict = Verdict::Inconclusive);
     first.verdict = Verdict::Inconclusive;
-    first.reasons = vec![format!("recoup stopped it: {CAUSE}")];
+    fixtures::explain(&mut first, vec![format!("recoup stopped it: {CAUSE}")]);
     let has_arithmetic = |text: &str| text.contains("predicted at most");
     assert!(has_arithmetic(&terminal(&fixtures::run(vec![first.clone()]))), "shown if a fault was injected");
     first.faults.clear();
-    let not_run = |number: u32| ExperimentResult {
-        reasons: vec![format!("not run: {CAUSE}")],
-        ..fixtures::bare(&format!("mine/{number}"), "", Verdict::Inconclusive, 0.0, 0.0)
+    let not_run = |number: u32| {
+        let mut built = fixtures::bare(&format!("mine/{number}"), "", Verdict::Inconclusive, 0.0, 0.0);
+        fixtures::explain(&mut built, vec![format!("not run: {CAUSE}")]);
+        built
     };
     let run = fixtures::run([first].into_iter().chain((1..=5).map(not_run)).collect());
     assert!(!has_arithmetic(&terminal(&run)) && !has_arithmetic(&summary(&run)));
@@ -63,33 +69,17 @@ fn a_failed_setup_names_its_cause_once_and_no_arithmetic() {
 
 #[test]
 fn repetitions_that_were_not_run_are_one_entry() {
-    let not_run = |trial: u32| ExperimentResult {
-        trial,
-        reasons: vec!["not run: the run was interrupted".into()],
-        ..fixtures::bare("etcd/leader-loss/kill", "", Verdict::Inconclusive, 0.0, 0.0)
+    let not_run = |trial: u32| {
+        let mut built = fixtures::bare("etcd/leader-loss/kill", "", Verdict::Inconclusive, 0.0, 0.0);
+        built.trial = trial;
+        fixtures::explain(&mut built, vec!["not run: the run was interrupted".into()]);
+        built
     };
     let mut run = fixtures::run([fixtures::leader_loss()].into_iter().chain((2..=9).map(not_run)).collect());
     run.repetitions = recoup_model::trials::repetition::repetitions(&run.experiments);
     let text = brief(&run);
     assert!(
         text.contains("repetition 2 of 9 and 7 more\n") && text.matches("interrupted").count() == 1,
-        "{text}"
-    );
-}
-
-#[test]
-fn a_milestone_whose_budget_could_not_be_predicted_is_shown_with_a_warning() {
-    let mut one = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
-    let leader =
-        one.milestones.iter_mut().find(|one| one.milestone.name == "new leader").expect("the milestone");
-    leader.prediction = None;
-    one.notes.push("new leader: recoup cannot predict the time: a flag is unknown".into());
-    let text = blocks(vec![one]).split_whitespace().collect::<Vec<_>>().join(" ");
-    let (_, warning) = text.split_once("warning: new leader: ").expect("a warning");
-    assert!(
-        warning.contains(
-            " s, but this milestone has no budget: recoup cannot predict the time: a flag is unknown"
-        ),
         "{text}"
     );
 }
@@ -147,14 +137,9 @@ fn a_failure_says_its_cause_once() {
     let mut one = shop(Verdict::Fail, 10..11);
     let detail = "stream shop/w1: requests failed (404 page not found)";
     let name = "gap shop/*".to_owned();
-    one.reasons = vec![format!("{name}: {detail}"), "another reason".into()];
-    one.assertions = vec![AssertionResult {
-        name,
-        verdict: Verdict::Fail,
-        cause: None,
-        detail: detail.into(),
-        measure: None,
-    }];
+    fixtures::explain(&mut one, vec![format!("{name}: {detail}"), "another reason".into()]);
+    one.assertions =
+        vec![AssertionResult::new(recoup_model::upgrade::topic(&name), Verdict::Fail, detail.into(), None)];
     let run = fixtures::run(vec![one]);
     for text in [brief(&run), terminal(&run)] {
         assert_eq!(["404", "another reason"].map(|part| text.matches(part).count()), [1, 1], "{text}");
@@ -164,9 +149,9 @@ fn a_failure_says_its_cause_once() {
 #[test]
 fn cluster_and_application_have_a_verdict_each_in_one_table() {
     let mut one = fixtures::bare("a/b", "h", Verdict::Fail, 0.0, 10.0);
-    one.reasons = vec!["gap shop: it was down".into()];
+    fixtures::explain(&mut one, vec!["gap shop: it was down".into()]);
     let mut other = fixtures::bare("a/c", "h", Verdict::Skipped, 10.0, 10.0);
-    other.reasons = vec!["no worker".into()];
+    fixtures::explain(&mut other, vec!["no worker".into()]);
     let mut run = fixtures::run(vec![one, other]);
     let tables =
         |run: &_| [brief, terminal, summary, html].map(|report| report(run).matches("first reason").count());

@@ -3,17 +3,18 @@
 use recoup_model::result::{CheckResult, ExperimentResult, Finding, RunResult, Verdict};
 use recoup_report::{brief, html, junit, summary};
 
+use crate::fixtures::concluded;
+
 fn run(accepted: bool) -> RunResult {
     let sentence = "After one 429, shop keeps running without its watch of widgets.".to_owned();
     let finding = Finding { name: "lost".to_owned(), sentence, accepted, ..Finding::default() };
     let trial =
         r#"{"id": "check/a", "group": "errors on watches", "fault": "one 429", "outcome": "harmful"}"#;
     let trials = vec![serde_json::from_str(trial).expect("a trial")];
-    let failed_trial =
-        ExperimentResult { id: "check/a".to_owned(), verdict: Verdict::Fail, ..Default::default() };
+    let failed_trial = recoup_model::result::ExperimentResult::new("check/a", Verdict::Fail);
     let check =
         CheckResult { application: "shop".to_owned(), findings: vec![finding], trials, ..Default::default() };
-    RunResult { experiments: vec![failed_trial], check: Some(check), ..RunResult::default() }
+    concluded(RunResult { experiments: vec![failed_trial], check: Some(check), ..RunResult::default() })
 }
 
 #[test]
@@ -26,7 +27,7 @@ fn findings_decide_every_report_and_failed_trials_do_not() {
         brief(&failed).contains("FAIL: shop has 1 finding") && junit(&failed).unwrap().contains("<failure")
     );
     let accepted = run(true);
-    assert_eq!(accepted.verdict(), Verdict::Pass);
+    assert_eq!(accepted.worst_verdict(), Verdict::Pass);
     assert!(!junit(&accepted).unwrap().contains("<failure"));
 }
 
@@ -34,10 +35,11 @@ fn findings_decide_every_report_and_failed_trials_do_not() {
 fn the_page_of_1000_trials_has_the_experiment_of_a_finding_and_few_others() {
     let mut checked = run(false);
     checked.check.as_mut().unwrap().findings[0].experiment = "check/999".to_owned();
-    let trial = |number: u32| ExperimentResult {
-        id: format!("check/{number}"),
-        verdict: if number < 500 { Verdict::Pass } else { Verdict::Fail },
-        ..ExperimentResult::default()
+    let trial = |number: u32| {
+        ExperimentResult::new(
+            format!("check/{number}"),
+            if number < 500 { Verdict::Pass } else { Verdict::Fail },
+        )
     };
     checked.experiments = (0..1000).map(trial).collect();
     let page = html(&checked);
@@ -53,8 +55,8 @@ fn a_check_that_ran_only_some_trials_is_partial() {
     let mut cut_short = run(true);
     let untried = r#"{"id": "check/b", "group": "crashes", "fault": "a crash", "outcome": "notTried"}"#;
     cut_short.check.as_mut().unwrap().trials.push(serde_json::from_str(untried).unwrap());
-    for partial in [shard, cut_short] {
-        assert_eq!(partial.verdict(), Verdict::Pass, "the exit code must stay stable");
+    for partial in [shard, cut_short].map(concluded) {
+        assert_eq!(partial.worst_verdict(), Verdict::Pass, "the exit code must stay stable");
         assert!(
             [brief(&partial), summary(&partial), html(&partial)].iter().all(|text| text.contains("PARTIAL"))
         );
@@ -68,7 +70,7 @@ fn a_pass_needs_no_extended_trial_and_a_flaky_one_is_an_error() {
         let mut checked = run(true);
         let trial = serde_json::json!({"id": "check/b", "group": "crashes", "fault": "a crash", "set": "extended", "outcome": outcome});
         checked.check.as_mut().unwrap().trials.push(serde_json::from_value(trial).unwrap());
-        checked
+        concluded(checked)
     };
     assert!(brief(&with("notTried")).contains("PASS: "));
     assert!(brief(&with("notRepeated")).contains("; 1 flaky"));

@@ -10,7 +10,11 @@ fn search(findings: Vec<ExplorationFinding>) -> RunResult {
     let exploration = ExplorationResult { scenarios: 9, inconclusive: 1, findings, ..Default::default() };
     let experiments =
         vec![ExperimentResult::because(ReasonKind::NoEffect.of("").spoiled("the fault had no effect"))];
-    RunResult { exploration: Some(exploration), experiments, ..RunResult::default() }
+    crate::fixtures::concluded(RunResult {
+        exploration: Some(exploration),
+        experiments,
+        ..RunResult::default()
+    })
 }
 
 #[test]
@@ -26,10 +30,10 @@ fn every_report_has_the_rate_and_the_replay_of_a_finding() {
 #[test]
 fn a_search_that_passes_hides_neither_its_inconclusive_runs_nor_the_failure_of_another_run() {
     let run = search(Vec::new());
-    assert!(run.verdict() == Verdict::Pass && brief(&run).contains("the fault had no effect"));
+    assert!(run.verdict == Verdict::Pass && brief(&run).contains("the fault had no effect"));
     let experiments = vec![ExperimentResult::because(ReasonKind::Gap.of("api").failed("down"))];
     assert_eq!(
-        merge(vec![run, RunResult { experiments, ..RunResult::default() }]).unwrap().verdict(),
+        merge(vec![run, RunResult { experiments, ..RunResult::default() }]).unwrap().worst_verdict(),
         Verdict::Fail
     );
 }

@@ -46,17 +46,15 @@ fn an_error_names_the_directory() {
 }
 
 #[test]
-fn results_contain_the_outages_of_all_streams_and_both_spellings_of_keys() {
+fn results_contain_the_outages_of_all_streams_and_each_key_once() {
     let mut run = fixtures::mixed();
     run.experiments[0].decisive = vec!["api/write/lb/reused".into()];
     let text = json(&run).expect("a report");
     assert_eq!(serde_json::from_str::<RunResult>(&text).expect("valid JSON"), run);
-    let mut value: serde_json::Value = serde_json::from_str(&text).expect("valid JSON");
-    let first = &mut value["experiments"][0];
-    assert!(first["faults"].is_array() && first["bands"] == first["faults"], "{first}");
+    let value: serde_json::Value = serde_json::from_str(&text).expect("valid JSON");
+    let first = &value["experiments"][0];
+    assert!(first["faults"].is_array() && first["bands"].is_null(), "{first}");
     assert!(first["streams"].as_array().expect("a list").iter().all(|one| one["outages"].is_array()));
-    first["intervals"] = serde_json::json!([]);
-    assert!(serde_json::from_value::<RunResult>(value).is_err(), "the two spellings contradict each other");
 }
 
 /// `recoup observe` injects no fault, but its outages must still appear in results.json.

@@ -15,3 +15,4 @@ mod repeated;
 mod runs;
 mod state;
 mod text;
+mod verdict;

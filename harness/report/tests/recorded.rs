@@ -1,6 +1,6 @@
 //! Size limits for the reports of recorded runs.
 
-use recoup_model::result::{ExperimentResult, Verdict};
+use recoup_model::result::Verdict;
 use recoup_report::{html, json, summary};
 
 use crate::{fixtures, runs};
@@ -17,8 +17,13 @@ fn reports_of_real_runs_are_short() {
 /// All repetitions failed, so that as many as possible have their own section.
 #[test]
 fn a_page_of_500_repetitions_is_below_5_mb() {
-    let one = ExperimentResult { verdict: Verdict::Fail, ..runs::judged(&runs::files()["etcd-quorum-loss"]) };
-    let trials = (1..=500).map(|trial| ExperimentResult { trial, ..one.clone() });
+    let mut one = runs::judged(&runs::files()["etcd-quorum-loss"]);
+    one.verdict = Verdict::Fail;
+    let trials = (1..=500).map(|trial| {
+        let mut built = one.clone();
+        built.trial = trial;
+        built
+    });
     let size = html(&fixtures::run(trials.collect())).len();
     assert!(size < 5_000_000, "{size} bytes");
 }

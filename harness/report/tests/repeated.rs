@@ -197,13 +197,13 @@ fn inconclusive_repetitions_are_omitted() {
     let mut run = trials::drifting();
     let broken = &mut run.experiments[2];
     broken.verdict = recoup_model::result::Verdict::Inconclusive;
-    broken.reasons = vec!["no evidence that step 1 took effect".into()];
+    fixtures::explain(broken, vec!["no evidence that step 1 took effect".into()]);
     run.repetitions = repetitions(&run.experiments);
     let found = &run.repetitions[0];
     assert_eq!((found.omitted.as_slice(), found.milestones[1].n), ([2].as_slice(), 5));
     assert!(terminal(&run).contains("Repetition 2 not included"));
     // A repetition counts if it is inconclusive only because its time is too close to the budget.
     let near = &mut run.experiments[2];
-    near.reasons = vec![format!("{}: {}", near.milestones[1].milestone.name, near.milestones[1].detail)];
+    near.reasons = vec![near.milestones[1].reason()];
     assert!(repetitions(&run.experiments)[0].omitted.is_empty());
 }

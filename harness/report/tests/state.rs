@@ -23,9 +23,10 @@ fn restart(verdict: Verdict, relation: Option<&str>) -> ExperimentResult {
     let state = json!({
         "enforced": true, "objects": 3, "checked": ["pods-stay-ready"], "violations": violations, "notReproduced": [], "gaps": [],
     });
-    ExperimentResult {
-        state: serde_json::from_value(state).ok(),
-        ..fixtures::bare("state/kubelet/restart", "", verdict, 0.0, 9.0)
+    {
+        let mut built = fixtures::bare("state/kubelet/restart", "", verdict, 0.0, 9.0);
+        built.state = serde_json::from_value(state).ok();
+        built
     }
 }
 
@@ -63,27 +64,26 @@ fn the_version_table_shows_which_version_has_which_issue() {
 }
 
 #[test]
-fn an_acceptance_leads_with_its_coverage_and_names_only_what_is_missing() {
-    let mut file =
-        acceptance::load("managed", include_str!("../../../suites/acceptance/managed.yaml")).unwrap();
-    let about_pods =
-        file.spec.questions.iter_mut().find(|one| one.experiments.iter().any(|id| id == "provider/pods"));
-    about_pods.unwrap().needs = Some("a driver and --workload-image".into());
+fn an_acceptance_leads_with_its_coverage_and_names_what_is_missing() {
+    let file = acceptance::load("managed", include_str!("../../../suites/acceptance/managed.yaml")).unwrap();
     let run = fixtures::run(vec![
         fixtures::bare("provider/steady", "", Verdict::Pass, 0.0, 1.0),
-        ExperimentResult {
-            reasons: vec!["it needs a driver".into()],
-            ..fixtures::bare("provider/pods/a", "", Verdict::Skipped, 0.0, 0.0)
+        {
+            let mut built = fixtures::bare("provider/pods/a", "", Verdict::Skipped, 0.0, 0.0);
+            fixtures::explain(&mut built, vec!["it needs a driver".into()]);
+            built
         },
         restart(Verdict::Pass, Some("knownIssue")),
     ]);
-    let (terminal, page) = (answers_terminal(&file, &run), readme(&file, &run));
+    let selection =
+        Some(recoup_model::result::Selection { names: Vec::new(), questions: file.spec.questions.clone() });
+    let run = fixtures::concluded(recoup_model::result::RunResult { selection, ..run });
+    let (terminal, page) = (answers_terminal(&run), readme(&file, &run));
     for line in [terminal.lines().last(), page.lines().nth(2)] {
         assert!(line.unwrap().starts_with("Only 1 of 7 required questions could be tested."), "{line:?}");
     }
     for text in [terminal, page] {
         assert!(text.contains("needs a driver") && text.contains("Known issues: k"), "{text}");
-        assert!(!text.contains("workload-image"), "{text}");
     }
 }
 

@@ -46,7 +46,7 @@ fn an_inconclusive_experiment_is_an_error_and_never_a_failure() {
 fn a_failed_experiment_without_a_failed_condition_is_a_failure() {
     let mut run = fixtures::mixed();
     run.experiments[0].verdict = Verdict::Fail;
-    run.experiments[0].reasons = vec!["afterwards: node cp2 is not ready".into()];
+    fixtures::explain(&mut run.experiments[0], vec!["afterwards: node cp2 is not ready".into()]);
     let cases = statuses(&junit(&run).expect("a report"), "etcd/leader-loss/kill");
     let failed: Vec<_> = cases.iter().filter(|(_, status)| is(status, NonSuccessKind::Failure)).collect();
     assert_eq!(failed.len(), 1, "{cases:?}");
@@ -141,17 +141,19 @@ fn a_managed_cluster_is_not_said_to_have_no_control_plane() {
 #[test]
 fn the_summary_of_an_inconclusive_gap_is_a_sentence() {
     let mut one = fixtures::inconclusive();
-    one.reasons =
-        vec!["gap api/write/lb/reused: writes to the API failed for 3.9 s; at most 3 s allowed".into()];
+    fixtures::explain(
+        &mut one,
+        vec!["gap api/write/lb/reused: writes to the API failed for 3.9 s; at most 3 s allowed".into()],
+    );
     assert_eq!(summarize(&one), "Writes to the API failed for 3.9 s; at most 3 s allowed.");
 }
 
 #[test]
 fn the_summary_of_a_failure_begins_with_the_reason_that_failed() {
     let mut one = fixtures::inconclusive();
-    one.reasons.push("side effect: etcd elected a leader".into());
-    one.grounds = one.typed_reasons().into_iter().map(|reason| reason.ground).collect();
-    (one.verdict, one.grounds[1].verdict) = (Verdict::Fail, Verdict::Fail);
+    one.add(
+        recoup_model::result::ReasonKind::LeaderMoves.of("").failed("side effect: etcd elected a leader"),
+    );
     assert!(summarize(&one).starts_with("Side effect: etcd elected a leader"), "{}", summarize(&one));
 }
 

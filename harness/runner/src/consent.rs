@@ -4,7 +4,11 @@ use std::path::{Path, PathBuf};
 
 use recoup_clusters::{ClusterError, Profile, driver::Drivers};
 use recoup_engine::runtime;
-use recoup_model::{faults::Step, plan::Plan};
+use recoup_model::{
+    faults::Step,
+    plan::Plan,
+    result::{Reason, ReasonKind},
+};
 
 use crate::error::RunnerError;
 
@@ -81,12 +85,14 @@ impl Consent {
     }
 
     /// Why a plan cannot run, if one of its operations has no driver.
-    pub fn missing_driver(&self, plan: &Plan) -> Option<String> {
+    pub fn missing_driver(&self, plan: &Plan) -> Option<Reason> {
         plan.steps.iter().find_map(|step| match step {
-            Step::Operation(operation) if operation.driver.is_none() => Some(match self.driver {
-                Some(_) => format!("the vendor's driver has no operation {}", operation.name),
-                None => "it needs the vendor's driver (--driver)".to_owned(),
-            }),
+            Step::Operation(operation) if operation.driver.is_none() => {
+                Some(ReasonKind::Unmet.skip(match self.driver {
+                    Some(_) => format!("the vendor's driver has no operation {}", operation.name),
+                    None => "the experiment needs the vendor's driver (--driver)".to_owned(),
+                }))
+            }
             _ => None,
         })
     }

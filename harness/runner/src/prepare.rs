@@ -186,7 +186,7 @@ fn check_nodes(plan @ Plan { id, profile, .. }: &Plan) -> Result<(), RunnerError
         [] => Ok(()),
         lacks => Err(RunnerError::Incompatible(format!(
             "{id} cannot run on profile {profile:?}: {}",
-            lacks.join("; ")
+            recoup_model::result::Reason::join(lacks)
         ))),
     }
 }

@@ -12,9 +12,8 @@ use recoup_engine::{
     recorder::Recorder, signals::Signals,
 };
 use recoup_model::{
-    acceptance::FAIL_FAST_PREFIX,
     plan::batch::BatchSource,
-    result::{RunResult, Verdict},
+    result::{ReasonKind, RunResult, Verdict},
 };
 use recoup_report::{ReportError, write_all};
 
@@ -76,8 +75,7 @@ impl Run {
         remote: Option<RemoteControl>,
     ) -> Result<Execution, EngineError> {
         if let Some(reason) = self.options.consent.missing_driver(plan) {
-            self.session.skip(plan, &reason);
-            return Ok(Execution::Skipped { why: reason });
+            return Ok(self.session.skip(plan, vec![reason]));
         }
         let ran = match remote {
             Some(remote) => self.session.run_controlled(plan, remote).await,
@@ -108,11 +106,11 @@ impl Run {
             for (turn, plan) in turns.iter().enumerate() {
                 let verdict = self.experiment(plan, None).await?.verdict();
                 if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
-                    let reason = format!("{FAIL_FAST_PREFIX}: the result of {} was {verdict}", plan.id);
-                    turns[turn + 1..]
-                        .iter()
-                        .chain(&plans[number + 1..])
-                        .for_each(|later| self.session.skip(later, &reason));
+                    let reason = ReasonKind::LeftOut
+                        .skip(format!("stopped by --fail-fast: the result of {} was {verdict}", plan.id));
+                    for later in turns[turn + 1..].iter().chain(&plans[number + 1..]) {
+                        self.session.skip(later, vec![reason.clone()]);
+                    }
                     return Ok(());
                 }
             }

@@ -11,7 +11,7 @@ use recoup_model::{
 };
 
 use crate::{
-    controls, reference, rules,
+    reference, rules,
     tables::{replace, table},
 };
 
@@ -32,7 +32,6 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
         ("docs/reference/rules.md", "rules", rules::rules()),
         ("docs/reference/risks.md", "risks", rules::risks()),
         ("docs/reference/rules.md", "canaries", rules::canaries()),
-        ("docs/internals/controls.md", "controls", controls::rows(root)?),
         ("docs/reference/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
     ];
     let mut pages = BTreeMap::from([("docs/reference/fields.md", reference::page()?)]);

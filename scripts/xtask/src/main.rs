@@ -1,6 +1,5 @@
 //! `cargo xtask`: checks this repository and generates parts of its documentation.
 
-mod controls;
 mod dependencies;
 mod docs;
 mod files;

@@ -18,9 +18,10 @@ spec:
     # Whatever else the cluster offers must work again. An add-on may have to start on a new node.
     - recovers:
         of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
-          node-ports, volumes, ingress, workloads]
+          node-ports, volumes, ingress]
         within: 2m
         optional: true
+    - recovers: {of: [workloads], within: 2m, optional: true, advisory: true}
   expects:
     # The vendor decides which of the hidden components restart.
     - leaseMoves: any

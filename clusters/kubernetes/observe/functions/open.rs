@@ -33,7 +33,7 @@ use super::{
 use crate::{
     Attempt, Poll,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::observer, http::authority},
+        client::{api::REQUEST_TIMEOUT, failure::observer, http::authority, lists::retried},
         discovery::{
             extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
             workloads::{ALL_PODS, Workloads as WorkloadMap, list},
@@ -41,10 +41,7 @@ use crate::{
         objects::json::text,
         observe::{addresses::name_server, declared::HttpStream},
         state::KubernetesCluster,
-        workload::{
-            ingress_class::IngressController,
-            names::{core, pods_in},
-        },
+        workload::{ingress_class::IngressController, names::core},
     },
 };
 
@@ -62,6 +59,13 @@ enum Unopened {
     /// The cluster does not offer the function, because it has none of this.
     Absent(&'static str),
     Unmeasurable(Failure),
+    /// recoup could not list what the cluster offers.
+    Unread(Failure),
+}
+
+/// Retries a list of what the cluster offers.
+async fn discover<T, F: Future<Output = Result<T, Failure>>>(list: impl FnMut() -> F) -> Result<T, Unopened> {
+    retried(list).await.map_err(Unopened::Unread)
 }
 
 impl From<Failure> for Unopened {
@@ -108,6 +112,7 @@ impl KubernetesCluster {
                     }
                     Err(Unopened::Absent(what)) => (GapState::Absent, format!("the cluster has no {what}")),
                     Err(Unopened::Unmeasurable(failure)) => (GapState::Unmeasurable, failure.message),
+                    Err(Unopened::Unread(failure)) => (GapState::Unread, failure.message),
                 };
             found.gaps.push(FunctionGap { function, subject: None, state, why });
         }
@@ -181,11 +186,14 @@ impl KubernetesCluster {
                 probes.workloads = Some(opened.ok_or(Unopened::Absent("workload other than its add-ons"))?);
             }
             AggregatedApis => {
-                self.open_extensions(probes, found, aggregated_apis(lb).await?, "aggregated API").await?
+                self.open_extensions(probes, found, discover(|| aggregated_apis(lb)).await?, "aggregated API")
+                    .await?
             }
             Webhooks => {
-                let (admission, conversion) =
-                    tokio::try_join!(admission_webhooks(lb), conversion_webhooks(lb))?;
+                let (admission, conversion) = tokio::try_join!(
+                    discover(|| admission_webhooks(lb)),
+                    discover(|| conversion_webhooks(lb))
+                )?;
                 self.open_extensions(
                     probes,
                     found,
@@ -196,8 +204,11 @@ impl KubernetesCluster {
             }
             NodePorts => probes.node_port = Some(open_node_port(self).await?),
             Volumes => {
-                probes.storage =
-                    Some(DefaultClass::find(lb).await?.ok_or(Unopened::Absent("default StorageClass"))?)
+                probes.storage = Some(
+                    discover(|| DefaultClass::find(lb))
+                        .await?
+                        .ok_or(Unopened::Absent("default StorageClass"))?,
+                )
             }
             Ingress => self.open_ingress(probes).await?,
             _ => {}
@@ -221,9 +232,12 @@ impl KubernetesCluster {
         .await
     }
 
-    async fn all_workloads(&self, pods: &AllPods) -> Result<WorkloadMap, Failure> {
+    async fn all_workloads(&self, pods: &AllPods) -> Result<WorkloadMap, Unopened> {
         let paths: [String; 1] = [ALL_PODS.to_owned()];
-        pods.get_or_init(|| list(&self.api.lb, &paths, REQUEST_TIMEOUT)).await.clone()
+        pods.get_or_init(|| retried(|| list(&self.api.lb, &paths, REQUEST_TIMEOUT)))
+            .await
+            .clone()
+            .map_err(Unopened::Unread)
     }
 
     async fn open_add_ons(
@@ -232,12 +246,7 @@ impl KubernetesCluster {
         found: &mut Discovery,
         pods: &AllPods,
     ) -> Result<(), Unopened> {
-        let all: WorkloadMap = match self.all_workloads(pods).await {
-            Err(failure) if failure.status == Some(403) => {
-                list(&self.api.lb, &[pods_in("kube-system")], REQUEST_TIMEOUT).await?
-            }
-            listed => listed?,
-        };
+        let all: WorkloadMap = self.all_workloads(pods).await?;
         let add_ons = probes.add_ons.insert(workloads::AddOns::new(&self.api, &all));
         for (object, nodes) in &add_ons.before {
             if nodes.is_empty() {

@@ -102,7 +102,7 @@ fn failure_reason(ran: &ExperimentRun) -> Option<String> {
     }
     let counts =
         |kind: ReasonKind| kind.is_doubt() || matches!(kind, ReasonKind::Exercise | ReasonKind::Application);
-    let reason = ran.result.typed_reasons().into_iter().find(|reason| counts(reason.kind()))?;
+    let reason = ran.result.reasons.iter().find(|reason| counts(reason.kind())).cloned()?;
     Some(reason.detail().to_owned())
 }
 

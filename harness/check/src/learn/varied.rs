@@ -40,9 +40,7 @@ impl AppModel {
         varied.races.clear();
         let plan = |name: &str| varied.exercising(&varied.learning_id(name), variation.actions.clone());
         let mut first = environment.run(plan("trying")).await?;
-        let was_aborted = |ran: &ExperimentRun| {
-            ran.result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Aborted)
-        };
+        let was_aborted = |ran: &ExperimentRun| ran.result.has_reason(ReasonKind::Aborted);
         if first.result.spoiled() && !was_aborted(&first) && failure_reason(&first).is_some() {
             environment.reinstall("an exercise had no result");
             first = environment.run(plan("trying-again")).await?;

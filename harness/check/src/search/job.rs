@@ -4,7 +4,7 @@ use std::{cell::RefCell, time::Duration};
 
 use recoup_model::{
     plan::Plan,
-    result::{BEFORE_ANY_FAULT, Measure, ReasonKind, TrialOutcome, TrialSet},
+    result::{Measure, ReasonKind, Topic, TrialOutcome, TrialSet},
     time::Span,
 };
 use recoup_search::{Job, Next, run_job};
@@ -194,12 +194,16 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
                 }
                 (TrialVerdict::NoResult { why, is_before_fault }, _) => {
                     if !is_before_fault && let Some(failure) = ran.result.standing_failures().pop() {
-                        let text = failure.text.trim_start_matches("besides, ").to_owned();
-                        self.state.borrow_mut().standing_failures.insert(trial.name.clone(), text);
+                        self.state.borrow_mut().standing_failures.insert(trial.name.clone(), failure.text);
                     }
                     seen.extend(ran.result.seen());
                     if is_before_fault && let Some(previous) = previous {
-                        let was_broken = why.contains(BEFORE_ANY_FAULT) || !ran.result.seen().is_empty();
+                        let was_broken = ran
+                            .result
+                            .reasons
+                            .iter()
+                            .any(|reason| reason.ground.topic == Topic::broken_application())
+                            || !ran.result.seen().is_empty();
                         self.look_for_delayed_symptom(previous, &why, was_broken).await?;
                     }
                     (TrialOutcome::Unmeasured, why)

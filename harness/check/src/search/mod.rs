@@ -243,6 +243,7 @@ impl Check {
             problem: self.result.problem.or(problem).or_else(|| state.unused_word()),
             caveats: [state.known.caveats(), self.result.caveats].concat(),
             inconclusive_reasons: state.known.inconclusive_reasons,
+            narrowed: !state.only.is_empty(),
             advice: state.known.advice,
             findings: state.findings.all,
             trials: state.trials,

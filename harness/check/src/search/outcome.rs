@@ -30,17 +30,15 @@ impl TrialVerdict {
             Verdict::Pass => TrialVerdict::Passed,
             Verdict::Skipped => TrialVerdict::Skipped { why: ran.reason() },
             Verdict::Fail if !ran.symptoms.is_empty() => {
-                let open = result
-                    .typed_reasons()
-                    .into_iter()
-                    .find(|reason| reason.ground.verdict == Verdict::Inconclusive);
+                let open =
+                    result.reasons.iter().find(|reason| reason.ground.verdict == Verdict::Inconclusive);
                 let mut symptoms = named(&ran.symptoms);
                 for symptom in &mut symptoms {
                     symptom.controller = failed_action(&symptom.kind)
                         .and_then(|index| ran.kind_of_action(index))
                         .unwrap_or_default();
                 }
-                TrialVerdict::Failed { symptoms, open: open.map(|reason| reason.text) }
+                TrialVerdict::Failed { symptoms, open: open.map(|reason| reason.text.clone()) }
             }
             Verdict::Inconclusive if result.has_missed() && result.seen().is_empty() => {
                 TrialVerdict::Missed { why: ran.reason() }
@@ -48,8 +46,7 @@ impl TrialVerdict {
             Verdict::Fail | Verdict::Inconclusive => {
                 let took_effect =
                     result.faults.iter().flat_map(|fault| &fault.evidence).any(|(_, is_shown, _)| *is_shown);
-                let is_contended =
-                    result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::BusyMachine);
+                let is_contended = result.has_reason(ReasonKind::BusyMachine);
                 TrialVerdict::NoResult { why: ran.reason(), is_before_fault: !took_effect && !is_contended }
             }
         }

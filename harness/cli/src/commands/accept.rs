@@ -10,14 +10,16 @@ use std::{
 use anyhow::{Context, Result};
 use recoup_clusters::{agent::hash, select::ClusterOption};
 use recoup_engine::{EVENTS, reader::read_run};
+use recoup_judge::conclude;
 use recoup_model::{
-    acceptance::{self, AcceptanceFile, Answered, Product},
+    acceptance::{self, AcceptanceFile, Product},
     plan::{Plan, builtin::builtin, from_suite, selects},
+    record::event::Event,
     remedy::Remedy,
-    result::{RunResult, Verdict},
+    result::{RunResult, Selection},
     yaml::SuiteError,
 };
-use recoup_report::{Redactor, answers_terminal, html_with_answers, json, junit, readme};
+use recoup_report::{Redactor, answers_terminal, html, json, junit, readme};
 
 use super::launch;
 use crate::{
@@ -76,7 +78,9 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
-    let (run, _) = run_plans(&runner, &plans, progress::listener(), |_| ())?;
+    let (run, _) = run_plans(&runner, &plans, progress::listener(), |run| {
+        run.recorder().record(Event::Selected { selection: selection(&file) });
+    })?;
     let drivers = runner.options().consent.drivers.allowed();
     let home = std::env::var("HOME").ok();
     let redactor =
@@ -86,26 +90,26 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     print(&format!(
         "acceptance report: {}\n\n{}",
         args.out.join("README.md").display(),
-        answers_terminal(&file, &results)
+        answers_terminal(&results)
     ))?;
-    exit_of(&file.spec.answer(&results.experiments))
+    Ok(Exit::of_verdict(results.verdict))
 }
 
-/// The exit code of an acceptance run. A pass needs at least one tested required question, because only
-/// required questions can fail the run.
-fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
-    let verdict = acceptance::verdict(answers);
-    if verdict != Verdict::Skipped {
-        return Ok(Exit::of_verdict(verdict));
-    }
-    let help = "meet the requirements of the NOT TESTABLE questions, or set a question's level to `must`";
-    Err(CliError::new(Exit::Inconclusive, "no required question was tested", help).into())
+fn selection(file: &AcceptanceFile) -> Selection {
+    Selection { names: Vec::new(), questions: file.spec.questions.clone() }
+}
+
+/// Concludes a bundle's results with the questions of its acceptance file. Those in the record may be redacted.
+pub fn ask(file: &AcceptanceFile, results: &mut RunResult) {
+    results.selection = Some(selection(file));
+    conclude(results);
 }
 
 /// Writes the files of a bundle beside its record, and returns its results.
 fn write_bundle(file: &AcceptanceFile, text: &str, out: &Path) -> Result<RunResult> {
     // Recompute the verdicts from the copied record, as `verify` does.
-    let results = read_run(out, true)?.judged;
+    let mut results = read_run(out, true)?.judged;
+    ask(file, &mut results);
     let mut files = derive_files(file, &results)?;
     files.push((QUESTIONS, text.to_owned()));
     for (name, text) in &files {
@@ -123,7 +127,7 @@ pub fn derive_files(file: &AcceptanceFile, results: &RunResult) -> Result<Vec<(&
         ("PRODUCT.yaml", product(&file.spec.product)),
         ("junit_01.xml", junit(results)?),
         (RESULTS, json(results)?),
-        ("report.html", html_with_answers(results, &file.spec.answer(&results.experiments))),
+        ("report.html", html(results)),
         ("fingerprint.json", serde_json::to_string_pretty(&results.clusters)?),
     ])
 }

@@ -21,6 +21,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&requested)) };
     let is_usable = |checks: &[Check]| checks.iter().all(|check| check.ok || !check.required);
     let has_kind = is_usable(&checks);
+    let mut certificates_from: usize = usize::MAX;
     if by_kubeconfig || args.adopt.is_some() {
         match runtime.block_on(find_certificates(args, by_kubeconfig)) {
             Ok(certificates) if certificates.is_empty() => checks.push(Check {
@@ -30,7 +31,10 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
                 found: "no certificate could be read, so nothing was checked".into(),
                 remedy: String::new(),
             }),
-            Ok(certificates) => checks.extend(check_certificates(&certificates)),
+            Ok(certificates) => {
+                certificates_from = checks.len();
+                checks.extend(check_certificates(&certificates));
+            }
             Err(error) => checks.push(Check {
                 name: "certificates".into(),
                 ok: false,
@@ -46,10 +50,10 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
         return Ok(exit);
     }
     let mut text = String::new();
-    for check in &checks {
+    for (index, check) in checks.iter().enumerate() {
         let sign = match (check.ok, check.required) {
             (true, _) => "ok",
-            (false, true) if check.name.starts_with("certificate ") => "EXPIRED",
+            (false, true) if index >= certificates_from => "EXPIRED",
             (false, true) => "MISSING",
             (false, false) => "warning",
         };

@@ -1,25 +1,30 @@
 //! `recoup heal`: undoes the faults that killed runs left on clusters.
 
-use std::env;
+use std::{env, time::Duration};
 
 use anyhow::{Context, Result};
 use recoup_clusters::{
     ClusterError,
     driver::{self, Drivers},
-    existing::PodSource,
+    existing::{ExistingProvider, KubeconfigOptions, PodSource},
 };
 use recoup_engine::{EngineError, heal::heal as heal_clusters, runtime, undo_log};
 use recoup_model::{
     cluster::topology::ProviderKind,
+    humanize,
     remedy::{Remedy, quoted},
 };
 use recoup_runner::{Existing, provider};
+use tokio::time::timeout;
 
 use crate::{
     args,
     exit::{CliError, Exit},
     output::advise,
 };
+
+/// The time limit for reading the cluster of the current context.
+const LOOK_LIMIT: Duration = Duration::from_secs(30);
 
 pub fn heal(args: &args::Heal) -> Result<Exit> {
     let drivers = Drivers::default();
@@ -31,7 +36,8 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
     let mut text = String::new();
     let mut left = 0;
     let mut found_nothing = true;
-    let mut all_checked = true;
+    let mut checked: Vec<String> = Vec::new();
+    let mut unchecked: Vec<String> = Vec::new();
     let mut unreadable = Vec::new();
     let pods = PodSource::of(args.workload_image.clone(), args.image_pull_secret.clone(), args.node_agent);
     let existing = Existing { kubeconfig: args.reached.options(), node_agent: pods.is_some(), pods };
@@ -43,9 +49,12 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
             Err(EngineError::Cluster(error @ ClusterError::Missing { .. })) => {
                 let found = undo_log::find(runs)?;
                 let clusters = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
-                left += clusters.filter(|(of, _)| *of == kind).count();
-                text += &format!("{kind} clusters were not checked: {error}\n");
-                all_checked = false;
+                let affected: usize = clusters.filter(|(of, _)| *of == kind).count();
+                left += affected;
+                // A user who names a context may have no Docker, and thus no kind clusters.
+                if affected > 0 || args.reached.context.is_none() {
+                    unchecked.push(format!("{kind} clusters: {error}"));
+                }
                 continue;
             }
             Err(error) => return Err(error.into()),
@@ -55,8 +64,8 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
             left += usize::from(healed.outcome.is_err());
             text += &format!("{}: {healed}\n", healed.run);
         }
-        all_checked &= report.unchecked.is_empty();
-        text.extend(report.unchecked.iter().map(|why| format!("not checked: {why}\n")));
+        checked.extend(report.checked);
+        unchecked.extend(report.unchecked);
         text.extend(report.in_use.iter().map(|why| format!("skipped: {why}\n")));
         // The undo logs are the same for every provider.
         unreadable = report.unreadable;
@@ -71,19 +80,64 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
         };
         text += &format!("{what}: {}\n", undo_log.why);
     }
+    let mut elsewhere: Option<String> = None;
+    if args.reached.context.is_none() {
+        match runtime.block_on(look_at_current_context()) {
+            Ok(Some((context, undos))) if undos.is_empty() => {
+                checked.push(format!("the current context {context}"))
+            }
+            Ok(Some((context, undos))) => {
+                text.extend(
+                    undos.iter().map(|undo| format!("NOT UNDONE on the current context {context}: {undo}\n")),
+                );
+                left += undos.len();
+                elsewhere = Some(format!(
+                    "recoup changes a context's cluster only if you name it: run `{}`, with the --driver of the killed run",
+                    Remedy::HealContext(context)
+                ));
+            }
+            Ok(None) => {}
+            Err(error) => unchecked.push(format!("{error:#}")),
+        }
+    }
+    text.extend(unchecked.iter().map(|why| format!("not checked: {why}\n")));
     if found_nothing && left == 0 {
-        let clusters = if all_checked { ", on the clusters and" } else { "" };
-        text += &format!("nothing is left to undo{clusters} in {}\n", runs.display());
+        let clusters: String = if checked.is_empty() || !unchecked.is_empty() {
+            String::new()
+        } else {
+            format!(", or on {}", humanize::list(&checked))
+        };
+        let subject: &str = if unchecked.is_empty() {
+            "nothing is left to undo"
+        } else {
+            "no undo log lists anything to undo"
+        };
+        text += &format!("{subject} in {}{clusters}\n", runs.display());
     }
     advise(&text)?;
-    if left == 0 {
+    if left == 0 && unchecked.is_empty() {
         return Ok(Exit::Passed);
+    } else if left == 0 {
+        let help = "fix the problems above, or name the cluster of the killed run with --context";
+        return Err(CliError::new(Exit::Inconclusive, "recoup could not check every cluster", help).into());
     }
-    let message = format!("{} could not be undone", recoup_model::humanize::count(left, "change"));
+    let message = format!("{} could not be undone", humanize::count(left, "change"));
     let again = Remedy::Heal(Some(runs.clone()));
     let help = again_with(&drivers.rejected())
+        .or(elsewhere)
         .unwrap_or_else(|| format!("fix the problems above, then run `{again}` again"));
     Err(CliError::new(Exit::Unhealed, message, help).into())
+}
+
+/// Reads the pending undos on the cluster of the kubeconfig's current context, if there is one.
+async fn look_at_current_context() -> Result<Option<(String, Vec<String>)>> {
+    let Some(context) = KubeconfigOptions::default().current_context()? else { return Ok(None) };
+    let provider =
+        ExistingProvider::new(KubeconfigOptions { file: None, context: Some(context.clone()) }, None, false);
+    let name = || format!("the current context {context}");
+    let undos =
+        timeout(LOOK_LIMIT, provider.pending_undos(&context)).await.with_context(name)?.with_context(name)?;
+    Ok(Some((context, undos)))
 }
 
 /// Suggests a command that allows the drivers which this process denied. `None` if no driver was denied.

@@ -22,7 +22,7 @@ pub fn judge(args: &args::Judge) -> Result<Exit> {
         text += &format!("{id}: has no recorded verdict\n");
     }
     if differences.is_empty() {
-        text += "No verdict differs from the recorded one.\n";
+        text += "No experiment's verdict differs from the recorded one.\n";
     }
     print(&text)?;
     if args.write {
@@ -31,5 +31,5 @@ pub fn judge(args: &args::Judge) -> Result<Exit> {
             tell(&format!("written: {}", path.display()));
         }
     }
-    Ok(Exit::of_verdict(reading.judged.verdict()))
+    Ok(Exit::of_verdict(reading.judged.verdict))
 }

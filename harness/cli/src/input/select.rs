@@ -239,7 +239,10 @@ fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
             let profile = &plan.profile;
             // This is an error in the file, not a reason to skip the experiment.
             if !lacks.is_empty() {
-                let message = format!("{name}: {id} cannot run on profile {profile:?}: {}", lacks.join("; "));
+                let message = format!(
+                    "{name}: {id} cannot run on profile {profile:?}: {}",
+                    recoup_model::result::Reason::join(&lacks)
+                );
                 let help = "set spec.profile to one with more nodes; nothing was run";
                 return Err(CliError::new(Exit::Usage, message, help).into());
             }

@@ -102,8 +102,6 @@ impl fmt::Debug for Error {
 
 /// Formats an error with its causes. Omits the CLI's advice, which refers to flags that tests do not have.
 pub fn describe(error: &anyhow::Error) -> String {
-    let text = crate::exit::explain(error);
-    let text = text.strip_prefix("error: ").unwrap_or(&text);
-    let text = text.rsplit_once("\n  help: ").map_or(text, |(text, _)| text);
-    recoup_report::printable(&recoup_model::credentials::hide_in_urls(&with_program(text)))
+    let text: String = crate::exit::with_causes(error);
+    recoup_report::printable(&recoup_model::credentials::hide_in_urls(&with_program(&text)))
 }

@@ -61,7 +61,7 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text.extend(earlier.seen.iter().map(|seen| format!("  observed in that execution: {seen}\n")));
     }
     text.extend(result.faults.iter().map(|fault| format!("fault: {}\n", fault.description)));
-    for reason in result.reasons.iter().chain(&result.causes()) {
+    for reason in result.reason_texts().iter().chain(&result.causes()) {
         text += &format!("- {reason}\n");
     }
     for outcome in &result.milestones {

@@ -11,7 +11,7 @@ use recoup_model::{
     humanize::{self, count},
     plan::ResolvedPlan,
     record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
-    result::Verdict,
+    result::{Reason, Verdict},
     streams::is_declared,
     time::Offset,
 };
@@ -76,7 +76,7 @@ impl Narrator {
                 experiments.iter().for_each(|id| *self.trials.entry(id.clone()).or_default() += 1);
                 format!("run {run}: {}, seed {seed}, recoup {recoup}", count(self.total, "experiment"))
             }
-            Event::ClusterProgress { message } | Event::Note { message } => message.clone(),
+            Event::ClusterProgress { message, .. } | Event::Note { message } => message.clone(),
             Event::ClusterReady { fingerprint, created, .. } => {
                 let simulated = if fingerprint.provider.simulated() { "simulated " } else { "" };
                 let how = if *created { "new" } else { "existing" };
@@ -93,9 +93,9 @@ impl Narrator {
                 return Vec::new();
             }
             Event::ExperimentStarted { plan } => return self.begin_experiment(plan),
-            Event::ExperimentSkipped { id, reason, .. } => {
+            Event::ExperimentSkipped { id, reasons, .. } => {
                 self.number += 1;
-                format!("{id}: SKIPPED: {reason}")
+                format!("{id}: SKIPPED: {}", Reason::join(reasons))
             }
             Event::Health { stage, problems } if !problems.is_empty() => {
                 let when = if *stage == Stage::Before { "before" } else { "after" };
@@ -146,7 +146,7 @@ impl Narrator {
             Event::Acted { failure: Some(failure), .. } => {
                 format!("the components' writes could not be read from the audit logs: {failure}")
             }
-            Event::ExperimentAborted { id, reason } => format!("{id} was aborted: {reason}"),
+            Event::ExperimentAborted { id, reason, .. } => format!("{id} was aborted: {reason}"),
             Event::ExperimentFinished { result } => {
                 let mut lines = self.end_outages();
                 self.plan = None;

@@ -3,7 +3,10 @@
 
 use std::collections::HashSet;
 
-use recoup_model::{record::event::Event, result::Verdict};
+use recoup_model::{
+    record::event::{Activity, Event},
+    result::{Reason, Verdict},
+};
 
 use crate::output::narrator::Narrator;
 
@@ -12,7 +15,6 @@ use crate::output::narrator::Narrator;
 pub struct Overview {
     /// Bars show the current experiment, so its line can wait for the verdict.
     has_bars: bool,
-    ids: HashSet<String>,
     /// An experiment is between its start and its result.
     running: bool,
     /// The experiment has no faults, so all its progress is shown.
@@ -46,10 +48,6 @@ impl Overview {
                 }
             }
             _ if self.observing => all,
-            Event::RunStarted { experiments, .. } => {
-                self.ids = experiments.iter().cloned().collect();
-                all
-            }
             Event::ExperimentFinished { result } => {
                 self.running = false;
                 self.stopped = result.never_began();
@@ -58,28 +56,23 @@ impl Overview {
                 let line = format!("{}: {}", narrator.title(&result.id, result.trial), result.verdict);
                 if is_implied || is_said { Vec::new() } else { vec![line] }
             }
-            Event::ExperimentSkipped { reason, .. } => {
-                let is_new = !self.stopped && self.said.insert(reason.clone());
+            Event::ExperimentSkipped { reasons, .. } => {
+                let is_new = !self.stopped && self.said.insert(Reason::join(reasons));
                 if is_new { all } else { Vec::new() }
             }
-            Event::ClusterProgress { message } | Event::Note { message } => {
-                let is_warning = message.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("warning"));
-                let is_preparation = message.split_once(": ").is_some_and(|(id, _)| self.ids.contains(id));
-                let is_selected = is_warning
-                    || message.starts_with("setup: ")
-                    || message.starts_with("application: ")
-                    || !self.running && !is_preparation;
+            Event::ClusterProgress { message, .. } | Event::Note { message } => {
+                let is_selected: bool = match event {
+                    Event::ClusterProgress { about: Activity::Setup | Activity::Application, .. } => true,
+                    Event::ClusterProgress { about: Activity::Preparation, .. } => false,
+                    _ => !self.running,
+                };
                 if is_selected && self.said.insert(message.clone()) { all } else { Vec::new() }
             }
             // A retry connects again.
             Event::ClusterReady { fingerprint, created, .. } => {
                 if self.said.insert(fingerprint.cluster.clone()) || *created { all } else { Vec::new() }
             }
-            Event::TurnsPlanned { turns, .. } => {
-                self.ids.extend(turns.iter().cloned());
-                all
-            }
-            Event::Inspected { .. } | Event::RunFinished { .. } => all,
+            Event::RunStarted { .. } | Event::Inspected { .. } | Event::RunFinished { .. } => all,
             _ => Vec::new(),
         }
     }

@@ -72,10 +72,10 @@ fn a_bundle_verifies_and_any_change_to_it_is_reported() {
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim", "--seed", "1"];
     let (code, out, err) = run_recoup(dir, &accept);
-    assert_eq!(code, 0, "{out}{err}");
+    assert_eq!(code, 3, "{out}{err}");
     assert!(err.contains("x.yaml has no spec.product.contact"), "{err}");
-    assert!(out.contains("\nyes           Does another scheduler take over?\n"), "{out}");
-    let missing = "\nNOT TESTABLE  Does the provider fail over etcd? To test this, recoup needs a driver.\n";
+    assert!(out.contains("\nyes            Does another scheduler take over?\n"), "{out}");
+    let missing = "\nNOT TESTABLE   Does the provider fail over etcd? The experiment needs the vendor's driver (--driver).";
     assert!(out.contains(missing), "{out}");
     let readme = fs::read_to_string(dir.join("bundle/README.md")).unwrap();
     let row = "| Does another scheduler take over? | yes | scheduler/lease-expiry/kill PASS, the worst of 2 repetitions (on recoup-ha-control-plane";
@@ -125,8 +125,15 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
     assert_eq!(answer, (1, "README.md does not match the record\n".to_owned()));
     let measurement = manipulated(|dir| edit(&dir.join("results.json"), "\"attempts\":", "\"attempts\":1"));
     assert_eq!(measurement, (1, "results.json does not match the record\n".to_owned()));
-    let verdict =
+    let of_run =
         manipulated(|dir| edit(&dir.join("results.json"), "\"verdict\":\"pass\"", "\"verdict\":\"fail\""));
+    assert_eq!(of_run, measurement);
+    let verdict = manipulated(|dir| {
+        let mut results: serde_json::Value =
+            serde_json::from_slice(&fs::read(dir.join("results.json")).unwrap()).unwrap();
+        results["experiments"][0]["verdict"] = "fail".into();
+        fs::write(dir.join("results.json"), results.to_string()).unwrap();
+    });
     let id = "scheduler/lease-expiry/kill";
     assert_eq!(verdict, (1, format!("results.json has {id}: FAIL, and the record gives {id}: PASS\n")));
     let removed = manipulated(|dir| fs::remove_file(dir.join("report.html")).unwrap());
@@ -195,5 +202,5 @@ fn a_cluster_without_faults_meets_the_slos_of_managed_offerings() {
     fs::write(workspace.path().join("x.yaml"), product.to_owned() + &questions).unwrap();
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim", "--seed", "1"];
     let (code, out, err) = run_recoup(workspace.path(), &accept);
-    assert!(code == 0 && out.contains("\nyes           A?\nyes           B?\n"), "{out}{err}");
+    assert!(code == 0 && out.contains("\nyes            A?\nyes            B?\n"), "{out}{err}");
 }

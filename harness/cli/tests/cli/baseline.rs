@@ -47,7 +47,7 @@ fn a_time_within_the_prediction_fails_the_baseline_after_five_attempts() {
     // The record contains the limits, so `judge` does not need the baseline file.
     fs::remove_file(dir.join("baseline.yaml")).unwrap();
     let (code, judged, _) = run_recoup(dir, &["judge", &record]);
-    assert!(code == 1 && judged.contains("No verdict differs"), "{judged}");
+    assert!(code == 1 && judged.contains("verdict differs from the recorded one"), "{judged}");
     let junit = fs::read_to_string(Path::new(&record).join("junit.xml")).unwrap();
     assert!(junit.contains("baseline new holder") && junit.contains("<failure"), "{junit}");
 }

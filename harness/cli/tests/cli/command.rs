@@ -392,7 +392,7 @@ fn a_run_writes_its_reports_and_judging_it_again_gives_the_same_result() {
     let before = listing(&run);
     let (code, stdout, stderr) = run_recoup(dir.path(), &["judge", name]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(stdout.contains("No verdict differs from the recorded one."), "{stdout}");
+    assert!(stdout.contains("No experiment's verdict differs from the recorded one."), "{stdout}");
     assert_eq!(stderr, "", "a complete record must not cause a warning");
     assert_eq!(listing(&run), before, "judge wrote something");
     let (code, stdout, _) = run_recoup(dir.path(), &["report", name, "--output", "json"]);
@@ -401,8 +401,7 @@ fn a_run_writes_its_reports_and_judging_it_again_gives_the_same_result() {
     let (code, _, _) = run_recoup(dir.path(), &["report", name, "--output", "html", "--out", "page.html"]);
     assert_eq!(code, 0);
     assert_eq!(fs::read(dir.path().join("page.html")).unwrap(), fs::read(run.join("report.html")).unwrap());
-    let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);
-    assert_eq!((code, stdout.contains("nothing is left to undo")), (0, true), "{stdout}");
+    crate::assert_no_undo_is_pending(dir.path());
     records_that_cannot_be_read(dir.path(), &run);
 }
 
@@ -459,12 +458,12 @@ fn heal_reports_pending_undos_and_unreadable_undo_logs() {
     fs::write(run.join("ledger.jsonl"), entry("sim")).unwrap();
     make_old(&run.join("ledger.jsonl"));
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(code == 3 && stdout.contains("not checked: kind clusters"), "{code}: {stdout}{stderr}");
     assert!(stdout.contains("dead: unpausing the node on n of c: nothing was left to undo"), "{stdout}");
     // An unreadable undo log is reported, but is not an error if it lists no undos.
     fs::write(run.join("ledger.jsonl"), "hello\n").unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_eq!(code, 3, "{stdout}{stderr}");
     assert!(stdout.contains("undo log that lists nothing to undo: "), "{stdout}");
     assert!(
         stdout.contains("ledger.jsonl:1: this version of recoup cannot read this undo log line"),

@@ -37,7 +37,7 @@ pub fn all_planned(roles: &[&str], args: &str) -> Vec<Value> {
     let kubeconfig = api_server(move |request| match request {
         _ if request.contains("/version") => ("200 OK", r#"{"gitVersion": "v1.34.3"}"#),
         _ if request.contains("/api/v1/nodes") => ("200 OK", nodes),
-        _ => ("403 Forbidden", "{}"),
+        _ => ("404 Not Found", "{}"),
     });
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("config"), kubeconfig).unwrap();

@@ -30,16 +30,14 @@ fn a_run_does_not_pass_if_a_selected_experiment_was_skipped() {
     for (named, says) in [
         (&[SKIPPED][..], "0 passed"),
         (&[SKIPPED, "--repeat", "2"], "0 passed"),
-        (&[PASSES, SKIPPED], "selected, but skipped: etcd/full-disk\n"),
-        (&[PASSES, "ingress"], "selected, but skipped: ingress\n"),
-        (&[PASSES, "o.yaml"], "selected, but skipped: other/operation\n"),
+        (&[PASSES, SKIPPED], "cannot pass:\n- etcd/full-disk: the experiment needs an etcd quota"),
+        (&[PASSES, "ingress"], "cannot pass:\n- ingress/"),
+        (&[PASSES, "o.yaml"], "- other/operation: the experiment needs the vendor's driver (--driver)"),
+        (&["kube-proxy"], "cannot pass:\n- kube-proxy/"),
     ] {
         let (code, said) = simulate(dir, &[&["run"], named].concat());
         assert!(code == 3 && said.contains(says), "{named:?}: {code}: {said}");
     }
-    // A group can pass even if the cluster supports only some of its experiments.
-    let (code, said) = simulate(dir, &["run", "kube-proxy"]);
-    assert!(code == 0 && !said.contains(" 0 skipped"), "{code}: {said}");
 }
 
 #[test]
@@ -117,7 +115,10 @@ fn an_acceptance_needs_a_yes_to_a_required_question() {
     for (out, questions) in [("a", optional.clone() + &untestable), ("b", optional), ("c", untestable)] {
         fs::write(dir.join("x.yaml"), format!("{product}  questions:\n{questions}")).unwrap();
         let (code, said) = simulate(dir, &["accept", "x.yaml", "--out", out]);
-        assert!(code == 3 && said.contains("no required question was tested"), "{questions}{code}: {said}");
+        assert!(
+            code == 3 && said.contains("No required question could be tested"),
+            "{questions}{code}: {said}"
+        );
     }
 }
 
@@ -159,4 +160,41 @@ fn init_passes_only_if_it_wrote_both_files() {
     assert_eq!(run_recoup(dir, &["init"]).0, 2);
     assert_eq!(fs::read_to_string(dir.join("schema.json")).unwrap(), "mine");
     assert_eq!(run_recoup(dir, &["init", "schema.json"]).0, 7);
+}
+
+#[test]
+fn a_partly_tested_question_is_not_a_yes_in_any_file() {
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
+    let product = FILE.split("  target:").next().unwrap();
+    let questions = format!("  questions: [{{question: A, experiments: [{PASSES}, {SKIPPED}]}}]\n");
+    fs::write(dir.join("x.yaml"), product.to_owned() + &questions).unwrap();
+    let (code, said) = simulate(dir, &["accept", "x.yaml", "--out", "bundle"]);
+    assert!(
+        code == 3 && said.contains("PARTLY TESTED  A The experiment needs an etcd quota"),
+        "{code}: {said}"
+    );
+    let file = |name: &str| fs::read_to_string(dir.join("bundle").join(name)).unwrap();
+    for name in ["README.md", "report.html", "junit_01.xml"] {
+        assert!(file(name).contains("only partly tested") && file(name).contains("etcd quota"), "{name}");
+    }
+    assert!(file("junit_01.xml").contains("<error message=\"SIMULATED: INCONCLUSIVE"));
+    let results: serde_json::Value = serde_json::from_str(&file("results.json")).unwrap();
+    let untested = &results["untested"][0];
+    assert!(
+        results["verdict"] == "inconclusive"
+            && untested["subject"] == SKIPPED
+            && untested["required"] == true
+    );
+    assert_eq!(run_recoup(dir, &["judge", "bundle"]).0, 3);
+}
+
+#[test]
+fn a_managed_cluster_is_not_accepted_without_a_driver() {
+    let dir = tempfile::tempdir().unwrap();
+    let (code, said) = simulate(dir.path(), &["accept", "managed", "--out", "bundle"]);
+    assert!(
+        code == 3 && said.contains("of 7 required questions") && said.contains("(--driver)"),
+        "{code}: {said}"
+    );
 }

@@ -36,7 +36,7 @@ fn an_invalid_step_is_rejected_with_a_suggested_fix() {
         ("requests: {of: kubelet, answer: 429, match: {subresource: Status}}", "write `status`"),
         ("requests: {of: kubelet, answer: 429, match: {verb: POST}}", "use the Kubernetes verb `create`"),
         ("requests: {of: kubelet, answer: '429'}", "rejected with 429"),
-        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, pods]}}", "rejected with 429"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, pods]}}", "write `pods`"),
         ("requests: {of: kubelet, answer: 429, match: {resource: [pod, node]}}", "write `nodes`"),
         ("requests: {of: kubelet, answer: 429, match: {resource: [pods, Node]}}", "a lower-case plural"),
         ("requests: {of: kubelet, watches: late}", "`late` needs a value"),

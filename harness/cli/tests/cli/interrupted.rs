@@ -9,7 +9,7 @@ use std::{
 
 use recoup_engine::EVENTS;
 
-use super::{make_old, only_run, read, recoup, run_recoup, send};
+use super::{assert_no_undo_is_pending, make_old, only_run, read, recoup, run_recoup, send};
 
 /// Starts a simulated run of several experiments, and returns once its first fault is in place.
 fn in_mid_fault(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
@@ -41,8 +41,7 @@ fn ctrl_c_rolls_back_writes_the_reports_and_exits_with_130() {
         assert!(stdout.contains("Results may be incomplete: the run was interrupted"), "{stdout}");
         let record = only_run(dir.path());
         assert!(record.join("junit.xml").exists() && record.join("results.json").exists());
-        let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);
-        assert_eq!((code, stdout.contains("nothing is left")), (0, true), "{stdout}");
+        assert_no_undo_is_pending(dir.path());
     }
 }
 
@@ -55,7 +54,7 @@ fn a_killed_run_can_be_healed_judged_and_reported() {
     let record = only_run(dir.path());
     make_old(&record.join("ledger.jsonl"));
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_eq!(code, 3, "{stdout}{stderr}");
     assert!(stdout.contains("SIGCONT to kube-controller-manager"), "{stdout}");
     let (code, stdout, stderr) = run_recoup(dir.path(), &["judge", record.to_str().unwrap()]);
     assert_eq!(code, 3, "{stdout}{stderr}");
@@ -103,8 +102,7 @@ fn the_reaper_starts_when_the_pipe_closes_and_ignores_signals() {
         log.contains("without undoing its faults") && log.contains("incomplete cluster recoup-ha"),
         "{log}"
     );
-    let (_, stdout, _) = run_recoup(dir.path(), &["heal"]);
-    assert!(stdout.contains("nothing is left"), "{stdout}");
+    assert_no_undo_is_pending(dir.path());
 }
 
 #[test]
@@ -167,8 +165,7 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     assert_eq!(complete[1..cut.len()], cut[1..]);
     let undo_log = fs::read_to_string(record.join("ledger.jsonl")).unwrap();
     assert_eq!(undo_log.matches("\"armed\"").count(), undo_log.matches("\"done\"").count(), "{undo_log}");
-    let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);
-    assert_eq!((code, stdout.contains("nothing is left")), (0, true), "{stdout}");
+    assert_no_undo_is_pending(dir.path());
     let (code, _, stderr) = run_recoup(dir.path(), &["judge", record.to_str().unwrap()]);
     assert_eq!(code, 3, "{stderr}");
 }

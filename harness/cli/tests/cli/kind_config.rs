@@ -19,7 +19,7 @@ fn built_in_experiments_run_on_its_nodes_or_are_skipped_with_the_reason() {
     let dir = project("name: mine\nnodes: [{role: worker}, {role: control-plane}]");
     let mut command = recoup(dir.path(), &["run", "--cluster", "sim", "--smoke"]);
     let (code, out, err) = read(&command.env("RECOUP_KIND_CONFIG", "my/kind.yaml").output().unwrap());
-    assert_eq!(code, 0, "{out}{err}");
+    assert_eq!(code, 3, "{out}{err}");
     assert!(out.contains("The experiment needs 3 control plane nodes, but the cluster has 1"), "{out}");
     let results = fs::read(only_run(dir.path()).join("results.json")).unwrap();
     let cluster = &serde_json::from_slice::<serde_json::Value>(&results).unwrap()["clusters"][0];

@@ -11,6 +11,7 @@ mod consent;
 mod existing_plan;
 mod exit_zero;
 mod explore;
+mod failed_reads;
 mod fallback;
 mod files;
 mod help;
@@ -68,6 +69,12 @@ fn read(output: &Output) -> (i32, String, String) {
 /// Runs recoup until it exits, and returns the exit code, stdout and stderr.
 fn run_recoup(dir: &Path, args: &[&str]) -> (i32, String, String) {
     read(&recoup(dir, args).output().unwrap())
+}
+
+/// Without Docker, `recoup heal` can only read the undo logs, so it exits with 3.
+fn assert_no_undo_is_pending(dir: &Path) {
+    let (code, stdout, _) = run_recoup(dir, &["heal"]);
+    assert!(code == 3 && stdout.contains("no undo log lists anything to undo"), "{code}: {stdout}");
 }
 
 /// The directory of the only run.

@@ -94,10 +94,10 @@ fn record(file: &Path, dir: &Path) {
         let found =
             reported["experiments"].as_array().unwrap().iter().rfind(|other| is_same(one, other)).unwrap();
         for key in ["verdict", "bands", "intervals", "oracles", "parts", "machine"] {
-            contains(&found[key], &last[key], &format!("{}: {key}", one["id"]));
+            contains(&found[current_name(key)], &last[key], &format!("{}: {key}", one["id"]));
         }
         for (at, stream) in last["streams"].as_array().unwrap().iter().enumerate() {
-            for (key, recorded) in [("outages", "outages"), ("parts", "parts"), ("parts", "windows")] {
+            for (key, recorded) in [("outages", "outages"), ("windows", "parts"), ("windows", "windows")] {
                 contains(
                     &found["streams"][at][key],
                     &stream[recorded],
@@ -116,12 +116,30 @@ fn record(file: &Path, dir: &Path) {
     assert!([0, 1, 3].contains(&code), "{stdout}{stderr}");
 }
 
+fn current_name(key: &str) -> &str {
+    match key {
+        "bands" => "faults",
+        "intervals" => "milestones",
+        "oracles" => "invariants",
+        "parts" => "windows",
+        "crowded" => "contended",
+        "crowdPermille" => "contentionPermille",
+        key => key,
+    }
+}
+
 /// Asserts that every value of `old` has the same path in `new`.
 fn contains(new: &Value, old: &Value, place: &str) {
     match old {
         Value::Null => {}
         Value::Object(old) => {
-            old.iter().for_each(|(key, old)| contains(&new[key], old, &format!("{place}.{key}")))
+            for (key, value) in old {
+                // Where a release wrote both keys of a stream, only `parts` was complete.
+                if key != "windows" || !old.contains_key("parts") {
+                    let found = new.get(key).unwrap_or(&new[current_name(key)]);
+                    contains(found, value, &format!("{place}.{key}"));
+                }
+            }
         }
         Value::Array(old) => {
             assert_eq!(new.as_array().map_or(0, Vec::len), old.len(), "{place}");

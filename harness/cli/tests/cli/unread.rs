@@ -12,7 +12,7 @@ use std::{
 use recoup_engine::reader::Records;
 use recoup_model::record::event::Event;
 
-use super::{recoup, run_recoup, send};
+use super::{assert_no_undo_is_pending, recoup, send};
 
 /// A socket pair with a full buffer: the unread end and the writing end. Writers block until the unread end is dropped.
 fn full_socket() -> (UnixStream, OwnedFd) {
@@ -80,8 +80,7 @@ fn a_run_whose_stderr_nobody_reads_can_be_interrupted() {
     send("INT", &child);
     assert_eq!(wait(&mut child, Duration::from_secs(30)), Some(130));
     assert_eq!(recorded().unwrap().last(), Some(&Event::RunFinished { interrupted: true }));
-    let (_, healed, _) = run_recoup(dir.path(), &["heal"]);
-    assert!(healed.contains("nothing is left"), "{healed}");
+    assert_no_undo_is_pending(dir.path());
 }
 
 fn a_run_whose_result_nobody_reads_can_be_interrupted() {

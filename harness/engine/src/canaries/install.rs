@@ -11,6 +11,7 @@ use recoup_model::{
     faults::{Patch, Target},
     history::{Node, Resource, WatchTarget},
     plan::ResolvedPlan,
+    record::event::Activity,
     state::{
         canaries::{self, Canary, NAMESPACES, REUSED},
         placement::Placement,
@@ -62,7 +63,7 @@ pub(crate) async fn install(
     if selected.is_empty() {
         return Ok(None);
     }
-    context.recorder.progress(format!("{}: starting the canaries", plan.id));
+    context.recorder.progress_of(Activity::Preparation, format!("{}: starting the canaries", plan.id));
     let placement = place(context, plan).await?;
     let mut nodes = vec![placement.node.clone(), placement.other_node.clone()];
     nodes.dedup();

@@ -15,7 +15,7 @@ use recoup_model::{
 /// Returns the reason if the user has not allowed the experiment.
 pub(super) fn missing(plan: &Plan, cluster: &Fingerprint) -> Option<String> {
     let takes_node: bool = plan.steps.iter().any(takes_node_away);
-    if takes_node && !plan.allows_node_loss {
+    if takes_node && !plan.allows_node_loss && !cluster.provider.simulated() {
         return Some(
             "the experiment takes a node away; add --allow-node-loss (in tests, RECOUP_ALLOW_NODE_LOSS=1)"
                 .to_owned(),

@@ -208,17 +208,16 @@ mod tests {
     fn the_components_of_a_rebooted_node_may_explain_any_function_that_does_not_recover() {
         let suspected = |name: &str| {
             let fault = json!({"step": 1, "key": "stopNode", "description": "", "targets": ["n1"], "from": 0, "evidence": []});
-            let (name, detail) = (name.to_owned(), String::new());
-            let result = ExperimentResult {
-                faults: vec![serde_json::from_value(fault).unwrap()],
-                assertions: vec![AssertionResult {
-                    name,
-                    verdict: Verdict::Fail,
-                    cause: None,
-                    detail,
-                    measure: None,
-                }],
-                ..ExperimentResult::default()
+            let result = {
+                let mut built = ExperimentResult::default();
+                built.faults = vec![serde_json::from_value(fault).unwrap()];
+                built.assertions = vec![AssertionResult::new(
+                    recoup_model::upgrade::topic(name),
+                    Verdict::Fail,
+                    String::new(),
+                    None,
+                )];
+                built
             };
             Vec::from_iter(owners(&result, &[]).into_iter().map(|owner| owner.component))
         };

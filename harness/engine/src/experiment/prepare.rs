@@ -22,7 +22,7 @@ use recoup_model::{
     },
     plan::{Plan, majority},
     probes::Stream,
-    record::event::Event,
+    record::event::{Activity, Event},
 };
 use tokio::time::Instant;
 
@@ -74,7 +74,7 @@ pub(super) async fn prepare(
             .map(|fixture| Ready { fixture, ..Ready::default() });
         return prepared;
     }
-    context.recorder.progress(format!("{}: preparing the echo pods", plan.id));
+    context.recorder.progress_of(Activity::Preparation, format!("{}: preparing the echo pods", plan.id));
     // Restart the kubelets first, so that they have settled by the time the echo pods are ready.
     prepared.backoffs = backoff::clear(cluster, context.changes.in_flight(), shared.take_restarted()).await;
     if let Err(error) = put_setup(context, plan, provider, shared, Reuse::Independent).await {
@@ -111,7 +111,7 @@ pub(super) async fn prepare(
             let finding: String = match gap.state {
                 GapState::Absent => continue,
                 GapState::Broken => format!("{} is already broken, so it is not tested", gap.title()),
-                GapState::Unmeasurable => format!("recoup cannot measure {}", gap.title()),
+                GapState::Unmeasurable | GapState::Unread => format!("recoup cannot measure {}", gap.title()),
             };
             fixture.preconditions.push((finding, gap.why.clone()));
         }

@@ -9,7 +9,11 @@ use recoup_model::{
         topology::{Node, NodeRole, ProviderKind},
     },
     faults::Step,
-    plan::{Plan, ResolvedPlan, requirements::requirements},
+    plan::{
+        Plan, ResolvedPlan,
+        requirements::{requirements, targets_workers},
+    },
+    result::{Reason, ReasonKind},
 };
 
 use super::{consent, existing};
@@ -32,15 +36,26 @@ pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = 
     profile.with_nodes(control_planes, workers)
 }
 
-/// Returns a message for each requirement of the experiment that clusters of this profile do not meet.
-pub fn profile_lacks(plan: &Plan, profile: &Profile) -> Vec<String> {
+/// Returns a reason for each requirement of the experiment that clusters of this profile do not meet.
+pub fn profile_lacks(plan: &Plan, profile: &Profile) -> Vec<Reason> {
     let mut lacks = lacking_nodes(plan, profile);
     if let Some(last) = lacks.last_mut()
         && lacking_nodes(plan, &with_needed_nodes(profile, [plan])).is_empty()
     {
         last.push_str(" (--add-nodes adds the missing nodes)");
     }
-    lacks
+    let kind: ReasonKind =
+        kind_of_lack(plan, profile.count(NodeRole::ControlPlane), profile.count(NodeRole::Worker));
+    lacks.into_iter().map(|lack| kind.skip(lack)).collect()
+}
+
+/// Why missing nodes cause a skip. A fault on a worker does not apply to a cluster of only control plane nodes.
+fn kind_of_lack(plan: &Plan, planes: usize, workers: usize) -> ReasonKind {
+    if planes > 0 && workers == 0 && targets_workers(plan) {
+        ReasonKind::Inapplicable
+    } else {
+        ReasonKind::Unmet
+    }
 }
 
 fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
@@ -49,14 +64,13 @@ fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
 }
 
 /// Returns the reason if the experiment needs an option that the run does not have.
-pub fn missing_release(plan: &Plan) -> Option<String> {
-    plan.lacks_release().then(|| {
-        "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO".to_owned()
-    })
+pub fn missing_release(plan: &Plan) -> Option<Reason> {
+    let why: &str = "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO";
+    plan.lacks_release().then(|| ReasonKind::Unmet.skip(why))
 }
 
-/// Returns a message for each requirement of the experiment that this cluster does not meet, regardless of its risks.
-pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
+/// Returns a reason for each requirement of the experiment that this cluster does not meet, regardless of its risks.
+pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<Reason> {
     decide(plan, cluster, cluster.capabilities(), &[]).skipped
 }
 
@@ -65,7 +79,7 @@ pub struct Decision {
     /// The plan as it runs.
     pub plan: Plan,
     /// The reasons why the experiment does not run. Empty if it does.
-    pub skipped: Vec<String>,
+    pub skipped: Vec<Reason>,
     /// The reasons why some of the possible targets are not used.
     pub spared: Vec<String>,
 }
@@ -81,15 +95,20 @@ pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability], r
     }
     let mut skipped = unmet(&plan, cluster, capabilities);
     if skipped.is_empty() && fingerprint.provider.needs_context() {
-        skipped.extend(existing::skip_reason(&plan, cluster));
+        skipped.extend(existing::skip_reason(&plan, cluster).map(|why| ReasonKind::Unmet.skip(why)));
     }
     let mut spared: Vec<String> = Vec::new();
     if skipped.is_empty() && !capabilities.contains(&Capability::Disposable) {
-        skipped.extend(consent::missing(&plan, fingerprint));
+        skipped.extend(consent::missing(&plan, fingerprint).map(|why| ReasonKind::Consent.skip(why)));
         match consent::rejected_reboots(&plan, fingerprint, risks) {
-            (reasons, true) if skipped.is_empty() => skipped = reasons,
+            (reasons, true) if skipped.is_empty() => {
+                skipped.extend(reasons.into_iter().map(|why| ReasonKind::Unmet.skip(why)))
+            }
             (reasons, _) => spared = reasons,
         }
+    } else if !capabilities.contains(&Capability::Disposable) {
+        // The user has not asked for such an experiment, whatever else it lacks.
+        skipped.extend(plan.missing_failover_consent().map(|why| ReasonKind::Consent.skip(why)));
     }
     Decision { plan, skipped, spared }
 }
@@ -111,7 +130,7 @@ fn missing_pods(plan: &Plan, cluster: &dyn Cluster) -> Option<String> {
     }
 }
 
-fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec<String> {
+fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec<Reason> {
     // Two is the smallest etcd cluster that can lose its quorum while a member is still running.
     let members = cluster.configuration().control_planes.max(2);
     let mut needs = requirements(&plan.for_control_planes(members as usize));
@@ -130,7 +149,10 @@ fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec
                 .into(),
         );
     }
-    lacks.extend(needs.lacking(&nodes.collect::<Vec<_>>()));
+    let count = |role: NodeRole| hosts.iter().filter(|host| host.role == role).count();
+    let kind: ReasonKind = kind_of_lack(plan, count(NodeRole::ControlPlane), count(NodeRole::Worker));
+    let mut reasons: Vec<Reason> =
+        needs.lacking(&nodes.collect::<Vec<_>>()).into_iter().map(|lack| kind.skip(lack)).collect();
     let minor = cluster.configuration().minor;
     if minor < needs.minor {
         lacks.push(format!(
@@ -149,15 +171,26 @@ fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec
     {
         lacks.push(format!("the experiment needs a real cluster: the simulation does not have {what}"));
     }
-    let missing = needs.capabilities.iter().filter(|needed| !capabilities.contains(needed));
-    lacks.extend(missing.map(|needed| match cluster.fingerprint().provider {
-        ProviderKind::Sim => format!("the experiment needs {needed}, which the simulation does not have"),
-        ProviderKind::Kind => format!("the experiment needs {needed}, which this cluster does not have"),
-        ProviderKind::Existing => existing::describe_missing(*needed, plan, cluster, capabilities),
-    }));
-    let mut seen = std::collections::BTreeSet::new();
-    lacks.retain(|lack| seen.insert(lack.clone()));
-    lacks
+    reasons.extend(lacks.into_iter().map(|lack| ReasonKind::Unmet.skip(lack)));
+    let provider: ProviderKind = cluster.fingerprint().provider;
+    for needed in needs.capabilities.iter().filter(|needed| !capabilities.contains(needed)) {
+        let kind: ReasonKind = match needed {
+            _ if provider.simulated() => ReasonKind::Unmet,
+            // The user consents to permanent changes by letting recoup create the cluster.
+            Capability::Disposable => ReasonKind::Consent,
+            Capability::KubeProxy => ReasonKind::Inapplicable,
+            _ => ReasonKind::Unmet,
+        };
+        let reason: Reason = kind.skip(match provider {
+            ProviderKind::Sim => format!("the experiment needs {needed}, which the simulation does not have"),
+            ProviderKind::Kind => format!("the experiment needs {needed}, which this cluster does not have"),
+            ProviderKind::Existing => existing::describe_missing(*needed, plan, cluster, capabilities),
+        });
+        if !reasons.contains(&reason) {
+            reasons.push(reason);
+        }
+    }
+    reasons
 }
 
 /// Returns the reason if a stream that the verdict needs cannot be measured. Call this once the fixture is

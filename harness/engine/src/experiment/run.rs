@@ -7,7 +7,6 @@ use recoup_model::{
     faults::Rebuild,
     plan::{
         EarlierAttempt, Plan, ResolvedPlan,
-        node_loss::UNTESTED_PREFIX,
         predict::{predict, unpredicted},
     },
     record::event::{Event, Phase},
@@ -130,7 +129,7 @@ async fn conclude(
     let Context { cluster, recorder, .. } = context;
     if let Err(error) = &outcome {
         let reason = error.to_string();
-        recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
+        recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason, topic: error.topic() });
     }
     let mut live = LiveJudge::new(plan, cluster.fingerprint());
     recorder.experiment().iter().for_each(|record| live.push(record));
@@ -206,9 +205,6 @@ fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Config
     let mut recorded = Box::new(plan.clone());
     recorded.hide_values();
     recorder.record(Event::ExperimentStarted { plan: recorded });
-    for what in &plan.untested {
-        recorder.note(format!("{UNTESTED_PREFIX}{what}"));
-    }
     for warning in &configuration.warnings {
         recorder.note(warning.clone());
     }

@@ -13,7 +13,6 @@ use futures::future::join_all;
 use recoup_clusters::Poll;
 use recoup_model::{
     action::NodeAction, actions::Action, cluster::client::Client, plan::Plan, record::event::Event,
-    result::BEFORE_ANY_FAULT,
 };
 use recoup_proxy::ObserverGuard;
 
@@ -99,12 +98,8 @@ pub(crate) async fn await_clients(context: &Context, plan: &Plan) -> Result<(), 
         let poll = Poll::new(PERIOD, settings.within.0);
         while !context.proxy.has_seen(&settings.matching) {
             if !poll.again().await {
-                let why = format!(
-                    "{BEFORE_ANY_FAULT}, no client sent `{}` within {}",
-                    settings.title(),
-                    settings.within
-                );
-                return Err(ExperimentError::Setup(why));
+                let why = format!("no client sent `{}` within {}", settings.title(), settings.within);
+                return Err(ExperimentError::BrokenApplication(why));
             }
         }
     }

@@ -11,7 +11,7 @@ use recoup_model::{
     action::{NodeAction, Process},
     actions::{ApiAction, Part},
     cluster::{client::Client, objects::ObjectRef, topology::NodeRole},
-    record::event::Event,
+    record::event::{Activity, Event},
     relay::{Reissue, Reissued, RelaySettings},
 };
 use recoup_proxy::{Identities, ProxyError, Relay, Token};
@@ -41,9 +41,10 @@ impl Relays {
         let mut context = context.clone();
         context.interception = Interception::default();
         let names: Vec<String> = requested.iter().map(ToString::to_string).collect();
-        context
-            .recorder
-            .progress(format!("{id}: routing the API requests of {} through the proxy", names.join(", ")));
+        context.recorder.progress_of(
+            Activity::Preparation,
+            format!("{id}: routing the API requests of {} through the proxy", names.join(", ")),
+        );
         let clients = Arc::new(Clients::find(Arc::clone(&context.cluster), requested).await?);
         let service = if clients.has_pods() { Some(api_service(&context).await?) } else { None };
         let identities = Arc::new(identities(&context).await?);

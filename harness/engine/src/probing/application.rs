@@ -8,7 +8,7 @@ use recoup_judge::analysis::application::History;
 use recoup_model::{
     cluster::application::{ApplicationPod, ApplicationState, PodStatus},
     plan::ResolvedPlan,
-    record::event::Event,
+    record::event::{Activity, Event},
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
@@ -132,7 +132,7 @@ impl Tracker {
                 break;
             }
             if let Some(wait) = history.describe_wait().filter(|wait| Some(wait) != said.as_ref()) {
-                recorder.progress(format!("application: {wait}"));
+                recorder.progress_of(Activity::Application, format!("application: {wait}"));
                 said = Some(wait);
             }
             sleep(PERIOD).await;

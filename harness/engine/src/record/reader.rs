@@ -7,7 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use recoup_judge::run::{RecordError, ResultCollector};
+use recoup_judge::{
+    conclude,
+    run::{RecordError, ResultCollector},
+};
 use recoup_model::{
     humanize, limits,
     record::{
@@ -272,6 +275,8 @@ fn with_jobs(
         combined.unjudged.extend(job.unjudged);
         combined.warnings.extend(job.warnings);
     }
+    conclude(&mut combined.recorded);
+    conclude(&mut combined.judged);
     Ok(combined)
 }
 

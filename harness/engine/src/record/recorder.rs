@@ -13,7 +13,7 @@ use recoup_model::{
     credentials::hide_in_urls,
     history::HistoryEntry,
     record::{
-        event::{Event, Record, WatchEvent},
+        event::{Activity, Event, Record, WatchEvent},
         lines::Lines,
     },
     time::Offset,
@@ -174,7 +174,12 @@ impl Recorder {
 
     /// Records a progress message, which reports omit.
     pub fn progress(&self, message: String) {
-        self.record(Event::ClusterProgress { message });
+        self.progress_of(Activity::Other, message);
+    }
+
+    /// Like [`Recorder::progress`], for an activity that commands print or hide.
+    pub fn progress_of(&self, about: Activity, message: String) {
+        self.record(Event::ClusterProgress { message, about });
     }
 
     fn record_if(&self, is_current: impl Fn(u64) -> bool, event: Event) {

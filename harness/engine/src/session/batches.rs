@@ -1,6 +1,9 @@
 //! Runs batches of trials in a session.
 
-use recoup_model::plan::{Plan, batch::BatchSource};
+use recoup_model::{
+    plan::{Plan, batch::BatchSource},
+    result::Reason,
+};
 
 use super::state::Session;
 use crate::{
@@ -20,8 +23,9 @@ impl Session {
         plan: &Plan,
         source: &dyn BatchSource,
     ) -> Result<Option<String>, EngineError> {
-        if let Some(reason) = self.skip_reason(plan).await? {
-            return Ok(Some(reason));
+        let reasons: Vec<Reason> = self.skip_reasons(plan).await?;
+        if !reasons.is_empty() {
+            return Ok(Some(Reason::join(&reasons)));
         }
         let cluster = self.cluster(&plan.profile).await?;
         let cancel = self.settings.cancel.clone();

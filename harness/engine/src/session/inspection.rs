@@ -21,7 +21,7 @@ impl Session {
         if !self.risks.contains_key(instance)
             && let Some(mut inspection) = cluster.inspect().await
         {
-            accept(&mut inspection.risks, &plan.accepted_risks);
+            inspection.unmatched = accept(&mut inspection.risks, &plan.accepted_risks);
             self.risks.insert(instance.clone(), inspection.risks.clone());
             self.recorder.record(Event::Inspected { inspection: Box::new(inspection) });
         }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use recoup_model::{
-    acceptance::FAIL_FAST_PREFIX,
     plan::{EarlierAttempt, Plan, node_loss::takes_node_away},
-    record::event::{Event, Stage},
-    result::{ExperimentResult, Verdict},
+    record::event::{Activity, Event, Stage},
+    result::{ExperimentResult, Reason, ReasonKind, Verdict},
     time::Span,
     trials::repetition::trial_seed,
 };
@@ -56,9 +55,9 @@ impl Session {
     /// # Errors
     /// See [`Session::experiment`].
     pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Execution, EngineError> {
-        if let Some(why) = self.skip_reason(plan).await? {
-            self.skip(plan, &why);
-            return Ok(Execution::Skipped { why });
+        let reasons: Vec<Reason> = self.skip_reasons(plan).await?;
+        if !reasons.is_empty() {
+            return Ok(self.skip(plan, reasons));
         }
         let result = self.experiment(plan).await?;
         self.note_recovery(plan, &result);
@@ -72,22 +71,23 @@ impl Session {
         Ok(unmet.map_or(Execution::Ran(Box::new(result)), |why| Execution::Skipped { why }))
     }
 
-    /// Returns the reason if the experiment cannot run.
-    pub(super) async fn skip_reason(&mut self, plan: &Plan) -> Result<Option<String>, EngineError> {
+    /// The reasons why the experiment cannot run.
+    pub(super) async fn skip_reasons(&mut self, plan: &Plan) -> Result<Vec<Reason>, EngineError> {
         if let Some((id, _)) = &self.retained_setup {
-            return Ok(Some(format!(
-                "{FAIL_FAST_PREFIX}, which --keep-failed implies: the setup of {id} stays in place"
-            )));
+            let why = format!(
+                "stopped by --fail-fast, which --keep-failed implies: the setup of {id} stays in place"
+            );
+            return Ok(vec![ReasonKind::LeftOut.skip(why)]);
         }
-        if let Some(reason) = self.unrecovered_node(plan) {
-            return Ok(Some(reason));
+        if let Some(why) = self.unrecovered_node(plan) {
+            return Ok(vec![ReasonKind::LeftOut.skip(why)]);
         }
-        let mut lacks = Vec::new();
+        let mut lacks: Vec<Reason> = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
         if !self.settings.adopt {
             let profile = self.profile(&plan.profile)?;
             lacks = profile_lacks(plan, &profile);
-            lacks.extend(self.provider.lacks(&profile));
+            lacks.extend(self.provider.lacks(&profile).map(|why| ReasonKind::Unmet.skip(why)));
         }
         lacks.extend(missing_release(plan));
         if lacks.is_empty() {
@@ -100,7 +100,7 @@ impl Session {
                 lacks = decide(plan, &*cluster, cluster.capabilities(), &risks).skipped;
             }
         }
-        Ok((!lacks.is_empty()).then(|| lacks.join("; ")))
+        Ok(lacks)
     }
 
     /// Like [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1, because a
@@ -142,7 +142,7 @@ impl Session {
         loop {
             let result = self.try_experiment(&plan, &earlier).await?;
             let started = result.started;
-            let reasons = result.reasons.clone();
+            let reasons = result.reason_texts();
             let seen = result.seen();
             earlier.push(EarlierAttempt { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
@@ -172,7 +172,7 @@ impl Session {
         let Some(pause) = self.informer_backoff.remaining(cluster, plan, self.recorder.clock().now()) else {
             return Ok(());
         };
-        self.recorder.progress(format!(
+        self.recorder.progress_of(Activity::Setup, format!(
             "setup: waiting {} before {}, so that informers reset their back-off after the last operation",
             Span(pause),
             plan.id
@@ -238,11 +238,14 @@ impl Session {
     }
 
     /// Records that an experiment is skipped.
-    pub fn skip(&mut self, plan: &Plan, reason: &str) {
-        let id = plan.id.clone();
-        let hypothesis = plan.hypothesis.clone();
-        let reason = reason.to_owned();
-        self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
+    pub fn skip(&mut self, plan: &Plan, reasons: Vec<Reason>) -> Execution {
+        let why: String = Reason::join(&reasons);
+        self.recorder.record(Event::ExperimentSkipped {
+            id: plan.id.clone(),
+            hypothesis: plan.hypothesis.clone(),
+            reasons,
+        });
+        Execution::Skipped { why }
     }
 
     /// Records the error that aborted an attempt. If the experiment has no result, it is inconclusive, and so
@@ -252,7 +255,7 @@ impl Session {
         if !matches!(error, EngineError::Interrupted) {
             // Record only the first line, because the caller reports the full error.
             let reason = error.to_string().lines().next().unwrap_or_default().to_owned();
-            self.recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
+            self.recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason, topic: None });
         }
     }
 }

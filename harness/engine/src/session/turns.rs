@@ -11,10 +11,7 @@ use recoup_model::{
     faults::Target,
     plan::{Plan, failover::workers_with_risks},
     record::event::Event,
-    result::{
-        AssertionResult, ExperimentResult, Measure, ReasonKind, Topic, Verdict,
-        former_reasons::UNRECOVERED_PREFIX,
-    },
+    result::{AssertionResult, ExperimentResult, Measure, ReasonKind, Topic, Verdict},
 };
 
 use super::state::Session;
@@ -27,7 +24,8 @@ impl Session {
     /// # Errors
     /// If there is no usable cluster.
     pub async fn turns(&mut self, plan: &Plan) -> Result<Vec<Plan>, EngineError> {
-        if (plan.for_each().is_none() && !plan.follows_risks()) || self.skip_reason(plan).await?.is_some() {
+        if (plan.for_each().is_none() && !plan.follows_risks()) || !self.skip_reasons(plan).await?.is_empty()
+        {
             return Ok(vec![plan.clone()]);
         }
         let cluster = self.cluster(&plan.profile).await?;
@@ -55,7 +53,7 @@ impl Session {
         let is_own: bool =
             cluster.is_some_and(|known| known.handle.capabilities().contains(&Capability::Disposable));
         let is_missing: bool = result.assertions.iter().any(|assertion| stops_the_turns(assertion, is_own));
-        let is_unhealthy = result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Health);
+        let is_unhealthy = result.has_reason(ReasonKind::Health);
         if takes_turns(plan) && (is_missing || is_unhealthy) {
             self.unrecovered.insert(result.instance.clone(), plan.id.clone());
         }
@@ -65,7 +63,7 @@ impl Session {
     pub(super) fn unrecovered_node(&self, plan: &Plan) -> Option<String> {
         let cluster = &self.clusters.get(&self.settings.cluster_key(&plan.profile))?.handle;
         let earlier = self.unrecovered.get(&cluster.fingerprint().instance).filter(|_| takes_turns(plan))?;
-        Some(format!("{UNRECOVERED_PREFIX} from {earlier}, so recoup takes no further node away"))
+        Some(format!("the cluster has not recovered from {earlier}, so recoup takes no further node away"))
     }
 }
 
@@ -152,8 +150,12 @@ mod tests {
             ("recovers dns", Verdict::Pass, never, false, false),
             ("recovers rejoin", Verdict::Pass, never, true, true),
         ] {
-            let (name, detail) = (name.to_owned(), String::new());
-            let assertion = AssertionResult { name, verdict, cause: None, detail, measure: Some(measure) };
+            let assertion = AssertionResult::new(
+                recoup_model::upgrade::topic(name),
+                verdict,
+                String::new(),
+                Some(measure),
+            );
             let stops = [true, false].map(|is_own| stops_the_turns(&assertion, is_own));
             assert_eq!(stops, [on_own, on_other], "{assertion:?}");
         }

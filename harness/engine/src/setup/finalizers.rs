@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use recoup_clusters::{ClusterError, Poll};
-use recoup_model::{actions::ApiAction, cluster::objects::ObjectRef, faults::Step, plan::Plan};
+use recoup_model::{
+    actions::ApiAction, cluster::objects::ObjectRef, faults::Step, plan::Plan, record::event::Activity,
+};
 
 use crate::{
     context::Context,
@@ -45,9 +47,10 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
         let poll = Poll::new(PERIOD, FINALIZED);
         while with_finalizers(&*context.cluster, object, SHORT_RETRY_TIMEOUT).await?.is_some() {
             if !poll.again().await {
-                context.recorder.progress(format!(
-                    "setup: removing the finalizers of {object}, because no controller removed them"
-                ));
+                context.recorder.progress_of(
+                    Activity::Setup,
+                    format!("setup: removing the finalizers of {object}, because no controller removed them"),
+                );
                 remove_finalizers(&*context.cluster, object).await?;
                 break;
             }

@@ -15,6 +15,7 @@ use recoup_model::{
     cluster::{configuration::Configuration, topology::NodeRole},
     faults::ProxyModeChange,
     plan::Plan,
+    record::event::Activity,
     time::Span,
 };
 use tokio::{
@@ -93,14 +94,20 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
         }
         let flags = describe_flags(*pod, args);
         for batch in split_into_batches(*pod, &unchanged) {
-            context.recorder.progress(format!("{}: setting {flags} on {}", plan.id, batch.join(", ")));
+            context.recorder.progress_of(
+                Activity::Preparation,
+                format!("{}: setting {flags} on {}", plan.id, batch.join(", ")),
+            );
             let changes = batch.iter().map(|node| set_on_node(context, node, *pod, args, &runs_with));
             join_all(changes).await.into_iter().collect::<Result<(), _>>()?;
             require_health(context).await?;
         }
     }
     if let Some(mode) = plan.kube_proxy_mode {
-        context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
+        context.recorder.progress_of(
+            Activity::Preparation,
+            format!("{}: changing the mode of kube-proxy to {mode}", plan.id),
+        );
         apply_change(context, &ProxyModeChange(mode)).await.map_err(ExperimentError::in_setup)?;
         require_health(context).await?;
     }

@@ -8,6 +8,7 @@ use recoup_model::{
     actions::{Action, ApiAction},
     faults::{Apply, KeepField},
     plan::{ImageNodes, Plan},
+    record::event::Activity,
     suite::SetupStep,
     time::Span,
 };
@@ -40,7 +41,7 @@ pub(crate) async fn put(
     steps: &[SetupStep],
 ) -> Result<(), ExperimentError> {
     for step in steps {
-        context.recorder.progress(format!("{of}: setup: {}", step.describe()));
+        context.recorder.progress_of(Activity::Preparation, format!("{of}: setup: {}", step.describe()));
         let done = match step {
             SetupStep::LoadImage(image) => load_image(context, image, plan.nodes_for_image(image)).await,
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => install(context, apply).await,
@@ -75,7 +76,7 @@ pub(crate) async fn with_progress<T>(
             return done;
         }
         if let Some(now) = activity().filter(|now| Some(now) != said.as_ref()) {
-            context.recorder.progress(format!("setup: {now}"));
+            context.recorder.progress_of(Activity::Setup, format!("setup: {now}"));
             said = Some(now);
         }
     }
@@ -84,13 +85,16 @@ pub(crate) async fn with_progress<T>(
 async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, changes, .. } = context;
     for hook in apply.left_out() {
-        recorder.progress(format!("setup: skipping {hook}, a Helm hook that does not run on installation"));
+        recorder.progress_of(
+            Activity::Setup,
+            format!("setup: skipping {hook}, a Helm hook that does not run on installation"),
+        );
     }
     with_progress(context, || cluster.activity(), apply_change(context, apply)).await?;
     let Some(requested) = apply.release() else { return Ok(()) };
     let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == requested);
     if !changes.undo_log().pending().iter().any(|entry| uninstalls(&entry.undo)) {
-        recorder.progress(format!(
+        recorder.progress_of(Activity::Setup, format!(
             "setup: {requested} was applied as manifests, not by Helm, because some of its objects already \
              exist or need a CRD from its templates"
         ));

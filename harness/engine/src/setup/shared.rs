@@ -16,7 +16,7 @@ use recoup_model::{
         objects::ObjectRef,
     },
     plan::Plan,
-    result::{BEFORE_ANY_FAULT, ExperimentResult, StreamResult, Verdict},
+    result::{ExperimentResult, StreamResult, Verdict},
     suite::SetupStep,
 };
 
@@ -138,7 +138,7 @@ impl SharedSetup {
                 )));
             }
             if reuse == Reuse::Continuous && installed.damage.is_none() {
-                return Err(ExperimentError::Setup(format!("{BEFORE_ANY_FAULT}, {why}")));
+                return Err(ExperimentError::BrokenApplication(why));
             }
             context.recorder.progress(format!("reinstalling {}, because {why}", app.name));
         }

@@ -65,6 +65,8 @@ impl fmt::Display for Healed {
 pub struct Report {
     /// The result of each pending undo or deletion.
     pub healed: Vec<Healed>,
+    /// The clusters on which recoup looked for faults.
+    pub checked: Vec<String>,
     /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
     /// A message for each cluster whose stored undos could not be read from the API.
@@ -121,7 +123,9 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     let mut clusters = BTreeSet::new();
     let mut healed = Vec::new();
     let mut in_use = Vec::new();
+    let mut checked: Vec<String> = Vec::new();
     for listed in provider.list().await? {
+        checked.push(listed.name.clone());
         match provider.has_traces(&listed.name).await {
             Ok(true) => drop(clusters.insert(listed.name)),
             Ok(false) | Err(ClusterError::NoSuchCluster(_)) => {}
@@ -137,6 +141,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
             Ok(held) => held,
             Err(error @ ClusterError::InUse { .. }) => {
                 in_use.push(error.to_string());
+                checked.retain(|name| *name != cluster);
                 continue;
             }
             // This lock needs the API, which may be down until the faults are undone. Without the lock, run
@@ -168,7 +173,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
             healed.extend(remove_objects(provider, &cluster).await);
         }
     }
-    Ok(Report { healed, in_use, unchecked, unreadable: found.unreadable })
+    Ok(Report { healed, checked, in_use, unchecked, unreadable: found.unreadable })
 }
 
 /// Like [`heal`] for one cluster, called by the run that holds its lock. Returns a message for each undo and

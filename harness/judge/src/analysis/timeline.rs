@@ -22,7 +22,7 @@ use recoup_model::{
         processors::Processors,
         request::RuleMatch,
     },
-    result::{Reason, ReasonKind, RemarkKind, Verdict},
+    result::{Reason, ReasonKind, RemarkKind, Topic},
     suite::Pattern,
     time::{Offset, Span},
 };
@@ -219,7 +219,7 @@ pub struct Timeline {
     /// The number of attempts whose request was resent, by stream name.
     pub(crate) resent: BTreeMap<String, u64>,
     /// Why recoup aborted the experiment.
-    pub(crate) aborted: Option<String>,
+    pub(crate) aborted: Option<Reason>,
     /// The times of the first and the last record.
     pub(crate) span: (Offset, Offset),
 }
@@ -276,14 +276,10 @@ impl Timeline {
                 }
             }
             Event::RequirementUnmet { reason } => {
-                self.unmet = Some(ReasonKind::Unmet.of("").reason(Verdict::Skipped, None, reason));
+                self.unmet = Some(ReasonKind::Unmet.skip(reason));
             }
             Event::QuorumProtected { reason } => {
-                self.unmet = Some(
-                    ReasonKind::Quorum
-                        .of("")
-                        .failed(format!("{reason}; that is the result, so recoup did not inject the fault")),
-                );
+                self.unmet = Some(ReasonKind::Quorum.of("").failed(reason));
             }
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);
@@ -304,7 +300,7 @@ impl Timeline {
             Event::Containers { stage: Stage::After, containers } => {
                 self.containers.1 = Some(containers.clone())
             }
-            Event::ExperimentAborted { reason, .. } => self.aborted = Some(reason.clone()),
+            Event::ExperimentAborted { reason, topic, .. } => self.abort(reason, topic.clone()),
             Event::WritesReadBack { through, found, failure } => {
                 let found = failure.clone().map_or_else(|| Ok(found.clone()), Err);
                 self.read_backs.insert(through.clone(), found);
@@ -570,6 +566,12 @@ impl Timeline {
         let from_nodes = |series: &Series| sender_pod_node(&series.stream.observation).is_some();
         // `recoup observe` has no steps, and its budgets may refer to any stream.
         !self.plan.steps.is_empty() && pattern.is_from_nodes() && !self.series.iter().any(from_nodes)
+    }
+
+    /// Notes that recoup stopped the experiment.
+    pub(crate) fn abort(&mut self, why: &str, topic: Option<Topic>) {
+        let topic: Topic = topic.unwrap_or_else(|| ReasonKind::Aborted.of(""));
+        self.aborted = Some(topic.spoiled(format!("recoup stopped the experiment: {why}")));
     }
 
     /// The injection of the first fault.

@@ -154,19 +154,22 @@ impl<'t> Course<'t> {
 
     /// The number of failures, and the last error.
     pub fn failures(&self) -> String {
-        // The last attempt may have been cancelled when probing stopped, which explains nothing.
-        let typical = self.failed.iter().rev().nth(1).or(self.failed.last());
-        let error = match typical {
-            Some(Attempt { error: Some(error), .. }) => format!(": {error}"),
-            Some(Attempt { outcome: AttemptStatus::Bad(class), .. }) => format!(": {class}"),
-            _ => String::new(),
-        };
+        let error: String = self.typical_error().map(|error| format!(": {error}")).unwrap_or_default();
         format!(
             "{} of {} attempts of {} failed{error}",
             self.failed.len(),
             self.attempts,
             self.series.stream.name
         )
+    }
+
+    pub fn typical_error(&self) -> Option<String> {
+        // The last attempt may have been cancelled when probing stopped, which explains nothing.
+        match self.failed.iter().rev().nth(1).or(self.failed.last())? {
+            Attempt { error: Some(error), .. } => Some(error.to_string()),
+            Attempt { outcome: AttemptStatus::Bad(class), .. } => Some(class.to_string()),
+            _ => None,
+        }
     }
 }
 

@@ -189,19 +189,21 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
     found.chain(lost.filter(|outage| has_failed || accepting(timeline, outage).is_some())).collect()
 }
 
-/// A reason for each required function that did not work, or could not be measured, on some node before the fault.
+/// A reason for each required function that did not work, or could not be measured, on some node before the fault,
+/// and for each function whose objects recoup could not list.
 pub(crate) fn untested_parts(timeline: &Timeline) -> Vec<Reason> {
     let is_required = |gap: &&FunctionGap| {
         let mut assertions = timeline.plan.assertions.iter().filter_map(Assertion::availability);
         // `optional` allows for what recoup cannot measure, but not for a broken function that every cluster has.
         let is_defect: bool = gap.state == GapState::Broken && !gap.function.is_discovered();
-        gap.subject.is_some()
-            && assertions
-                .any(|settings| settings.function() == gap.function && (is_defect || !settings.optional))
+        gap.state == GapState::Unread
+            || gap.subject.is_some()
+                && assertions
+                    .any(|settings| settings.function() == gap.function && (is_defect || !settings.optional))
     };
     let gaps = timeline.plan.discovery.gaps.iter().filter(is_required);
     let reason = |gap: &FunctionGap| {
-        let cause: Cause = if gap.state == GapState::Broken { Cause::Finding } else { Cause::Spoiled };
+        let cause: Cause = if gap.state == GapState::Unmeasurable { Cause::Spoiled } else { Cause::Finding };
         ReasonKind::Unmeasured.of(gap.function.key()).reason(
             Verdict::Inconclusive,
             Some(cause),
@@ -214,7 +216,8 @@ pub(crate) fn untested_parts(timeline: &Timeline) -> Vec<Reason> {
 fn without_streams(timeline: &Timeline, settings: &Availability) -> AssertionOutcome {
     let gap: Option<&FunctionGap> = timeline.plan.discovery.gaps_of(settings.function()).next();
     // `untested_parts` keeps an experiment with a gap on a node from passing.
-    let is_skipped: bool = settings.optional || gap.is_some_and(|gap| gap.subject.is_some());
+    let is_skipped: bool =
+        settings.optional || gap.is_some_and(|gap| gap.subject.is_some() || gap.state == GapState::Unread);
     let why: String = gap.map_or_else(
         || format!("recoup cannot measure {} on this cluster", settings.title()),
         ToString::to_string,
@@ -228,7 +231,7 @@ fn without_streams(timeline: &Timeline, settings: &Availability) -> AssertionOut
 fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged {
     let window: Window = with_proof(timeline, settings, window);
     if settings.function() == ClusterFunction::Workloads {
-        let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings.within);
+        let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings);
         return Ok(judged.unwrap_or_else(|| without_streams(timeline, settings)));
     }
     let Some(streams) = tested(timeline, settings, window) else {
@@ -250,12 +253,12 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     let of_streams: Option<AssertionOutcome> = describe(timeline, settings, window, &courses);
     let has_failed: bool = of_streams.as_ref().is_some_and(|outcome| outcome.verdict == Verdict::Fail);
     if !lost.is_empty() && !has_failed {
-        let detail = format!(
-            "{} failed: etcd on {} started without its data; such a member rejoins only if the leader has changed",
-            settings.title(),
+        let error = format!(
+            "etcd on {} started without its data; such a member rejoins only if the leader has changed",
             humanize::list(lost)
         );
-        return Ok(AssertionOutcome::new(Verdict::Fail, detail));
+        let detail = format!("{} failed: {error}", settings.title());
+        return Ok(AssertionOutcome { error: Some(error), ..AssertionOutcome::new(Verdict::Fail, detail) });
     }
     Ok(match (of_streams, accepted) {
         (Some(outcome), _) if outcome.verdict != Verdict::Pass => outcome,
@@ -341,5 +344,11 @@ fn describe(
     };
     let failed = courses.iter().filter(|course| course.verdict == Verdict::Fail);
     let failure = Failure::all(failed.map(|course| course.failure(timeline, window, budget)));
-    Some(AssertionOutcome { measure: Some(measure), failure, ..AssertionOutcome::new(worst.verdict, detail) })
+    let error: Option<String> = worst.typical_error().filter(|_| worst.verdict == Verdict::Fail);
+    Some(AssertionOutcome {
+        measure: Some(measure),
+        failure,
+        error,
+        ..AssertionOutcome::new(worst.verdict, detail)
+    })
 }

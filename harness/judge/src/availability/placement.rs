@@ -14,6 +14,7 @@ use recoup_model::{
         Measure, Verdict,
         coverage::{OutagePhase, WorkloadOutage},
     },
+    suite::Availability,
     time::{Offset, Span},
 };
 
@@ -110,14 +111,19 @@ pub(crate) fn workload_outages(timeline: &Timeline) -> Vec<WorkloadOutage> {
     outages
 }
 
-/// Judges the function `workloads`, which fails only with `--strict`. During a fault, that requires a ready pod at all
-/// times. `None` if the workloads were not observed.
-pub(super) fn judge_workloads(timeline: &Timeline, window: Window, budget: Span) -> Option<AssertionOutcome> {
-    let is_strict: bool = timeline.plan.state.strict;
+/// Judges the function `workloads`: every workload has a ready pod from the end of the budget. An advisory assertion
+/// fails only with `--strict`, and then allows no outage during a fault. `None` if the workloads were not observed.
+pub(super) fn judge_workloads(
+    timeline: &Timeline,
+    window: Window,
+    settings: &Availability,
+) -> Option<AssertionOutcome> {
+    let is_enforced: bool = timeline.plan.state.strict || !settings.advisory;
+    let deadline: Offset = window.from.plus(settings.within.0);
     let last: Option<Offset> =
         responses(workload_series(timeline)?).map(|(sent, ..)| sent).rfind(|sent| *sent <= window.to);
     let Some(last) = last.filter(|last| *last > window.from) else {
-        let verdict: Verdict = if is_strict { Verdict::Inconclusive } else { Verdict::Skipped };
+        let verdict: Verdict = if is_enforced { Verdict::Inconclusive } else { Verdict::Skipped };
         return Some(AssertionOutcome::new(verdict, "not tested: recoup could not list the pods"));
     };
     let mut outages: Vec<WorkloadOutage> = outages_between(timeline, window.from, window.to);
@@ -126,22 +132,33 @@ pub(super) fn judge_workloads(timeline: &Timeline, window: Window, budget: Span)
         .map(|outage| outage.duration)
         .max()
         .map(|value| Measure::Measured { value, low: value, high: value });
-    // A node that has returned was off before this window, and its pods get the budget to start.
-    outages.retain(|outage| window.phase == OutagePhase::DuringFault || !outage.recovered);
-    let is_starting: bool = window.phase != OutagePhase::DuringFault && last < window.from.plus(budget.0);
+    let allows_no_outage: bool = settings.advisory && window.phase == OutagePhase::DuringFault;
+    let late: Vec<WorkloadOutage> =
+        if settings.advisory { Vec::new() } else { outages_between(timeline, deadline, window.to) };
+    outages.retain(|outage| {
+        allows_no_outage || !outage.recovered || late.iter().any(|other| other.object == outage.object)
+    });
+    let is_starting: bool = !allows_no_outage && last < deadline;
     let verdict: Verdict = match outages.is_empty() {
         true => Verdict::Pass,
         // Observation goes on while the result is open.
         false if is_starting && timeline.after.is_none() => Verdict::Inconclusive,
-        false if is_strict && is_starting => Verdict::Inconclusive,
-        false if is_strict => Verdict::Fail,
+        false if is_enforced && is_starting => Verdict::Inconclusive,
+        false if is_enforced => Verdict::Fail,
         false => Verdict::Pass,
     };
     let named = outages.iter().take(NAMED).map(|outage| format!("{} ({})", outage.object, outage.placement));
     let more = (outages.len() > NAMED).then(|| format!("{} more", outages.len() - NAMED));
     let detail: String = match window.phase {
+        _ if verdict == Verdict::Fail && !allows_no_outage => {
+            format!(
+                "no pod was ready of {} after the budget of {}",
+                humanize::list(named.chain(more)),
+                settings.within
+            )
+        }
         _ if !outages.is_empty() => format!("no pod was ready of {}", humanize::list(named.chain(more))),
-        OutagePhase::DuringFault => "every workload kept a ready pod".to_owned(),
+        OutagePhase::DuringFault if measure.is_none() => "every workload kept a ready pod".to_owned(),
         _ => "every workload has a ready pod".to_owned(),
     };
     Some(AssertionOutcome { measure, ..AssertionOutcome::new(verdict, detail) })

@@ -71,7 +71,7 @@ impl<'h> Attribution<'h> {
 
     /// Adds the host to the reasons if it explains one of them. The host comes first unless the experiment has failed.
     pub(crate) fn report(self, result: &mut ExperimentResult) {
-        let mut reasons: Vec<Reason> = result.typed_reasons();
+        let mut reasons: Vec<Reason> = result.reasons.clone();
         let explained = reasons
             .iter()
             .map(|reason| &reason.ground)

@@ -35,7 +35,7 @@ pub(super) fn asserting(assertion: &str) -> Scenario {
 #[track_caller]
 fn expect(scenario: &Scenario, verdict: Verdict) {
     let result = scenario.judged();
-    assert_eq!(result.verdict, verdict, "{:?} {:?}", result.reasons, result.assertions);
+    assert_eq!(result.verdict, verdict, "{:?} {:?}", result.reason_texts(), result.assertions);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_busy_host_explains_a_missing_function_only_if_the_control_plane_was_failing
 fn a_disabled_etcd_unit_fails_on_a_saturated_host() {
     let result = real::load(&real::stored("etcd-unit-disabled"))[0].judged();
     assert!(result.machine.unwrap().too_small);
-    assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reason_texts());
     assert_eq!(result.failed_functions(ReasonKind::Recovers), [ClusterFunction::Rejoin]);
 }
 

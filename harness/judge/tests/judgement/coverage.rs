@@ -121,9 +121,9 @@ fn an_add_on_is_down_while_the_only_node_of_its_pods_is_off() {
     let result = with_add_ons(&[(METRICS, &["cp2"])]).judged();
     assert_eq!(result.verdict, Verdict::Fail);
     assert!(
-        result.reasons[0].contains("kube-system/metrics has ready pods only on cp2"),
+        result.reason_texts()[0].contains("kube-system/metrics has ready pods only on cp2"),
         "{:?}",
-        result.reasons
+        result.reason_texts()
     );
 }
 
@@ -149,16 +149,23 @@ fn an_accepted_risk_excuses_only_the_outage_that_it_predicts() {
 }
 
 #[test]
-fn a_workload_without_a_ready_pod_is_listed_and_fails_only_if_strict() {
+fn a_workload_without_a_ready_pod_fails_unless_its_assertion_is_advisory() {
     let exposed = |object: &str, node: &str| ExposedWorkload {
         object: object.into(),
         node: Some(node.into()),
         placement: Placement::OneReplica,
     };
-    let mut scenario = asserting("available: {of: [workloads], within: 20s}")
-        .responding("health/workloads", move |_, _, _| {
-            Ok(Observed::Workloads(vec![exposed("lost", "cp2"), exposed("kept", "w1")]))
-        });
+    let scenario = |options: &str| {
+        asserting(&format!("available: {{of: [workloads], within: 20s{options}}}"))
+            .responding("health/workloads", move |_, _, _| {
+                Ok(Observed::Workloads(vec![exposed("lost", "cp2"), exposed("kept", "w1")]))
+            })
+    };
+    assert_eq!(
+        ["", ", optional: true"].map(|options| scenario(options).judged().verdict),
+        [Verdict::Fail; 2]
+    );
+    let mut scenario = scenario(", advisory: true");
     assert_eq!(scenario.judged().verdict, Verdict::Pass);
     let [outage] = &covered(&scenario).0.workloads[..] else { panic!("{:?}", covered(&scenario)) };
     assert!(
@@ -184,7 +191,7 @@ fn what_was_already_broken_is_not_blamed_on_the_fault_and_a_required_function_do
     assert_eq!(judged(Volumes, None, "health/volumes").verdict, Verdict::Pass);
     let result = judged(Dns, Some("w1"), "health/dns/w1");
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert_eq!(result.reasons, ["DNS on w1 was already broken before the fault: no"]);
+    assert_eq!(result.reason_texts(), ["DNS on w1 was already broken before the fault: no"]);
 }
 
 #[test]
@@ -236,7 +243,11 @@ fn an_etcd_member_that_a_reboot_empties_fails_even_if_it_is_filled_again() {
     let mut emptied = rebooted(&[1], &[2]);
     let result = emptied.judged();
     assert_eq!((result.verdict, statuses(&emptied)), (Verdict::Fail, vec!["volatile confirmed".to_owned()]));
-    assert!(result.reasons[0].contains("etcd on cp2 started without its data"), "{:?}", result.reasons);
+    assert!(
+        result.reason_texts()[0].contains("etcd on cp2 started without its data"),
+        "{:?}",
+        result.reason_texts()
+    );
     emptied.plan.risks[0].accepted = Some("r".into());
     assert_eq!(
         (emptied.judged().verdict, statuses(&emptied)),

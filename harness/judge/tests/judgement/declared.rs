@@ -68,7 +68,7 @@ fn a_worker_that_is_off_says_nothing_about_a_service() {
 fn a_declared_lease_has_milestones_and_assertions_and_is_not_a_side_effect() {
     let lines = "  milestones: [{name: takeover, when: {newHolder: operator}, within: 20s}]\n  assertions: [{oldHolderStaysOut: operator}]";
     let result = scenario(KUBELET, lines).fails("shop", FailureClass::Refused, |_, t| t > 20.0).judged();
-    assert_eq!((result.verdict, result.bystanders.len()), (Verdict::Pass, 0), "{:?}", result.reasons);
+    assert_eq!((result.verdict, result.bystanders.len()), (Verdict::Pass, 0), "{:?}", result.reason_texts());
     assert!(result.milestones[0].detail.starts_with("1"), "{}", result.milestones[0].detail);
     assert!(result.states.iter().any(|row| row.name == "holder of operator" && row.spans.len() == 2));
     assert_eq!(scenario(KUBELET, &lines.replace("20s", "10s")).judged().verdict, Verdict::Fail);

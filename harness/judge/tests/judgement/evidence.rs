@@ -30,7 +30,7 @@ fn shown(result: &ExperimentResult, check: &str) -> Option<(bool, String)> {
 #[track_caller]
 fn holds(scenario: &Scenario, check: &str) -> String {
     let result = scenario.judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let (held, seen) = shown(&result, check).unwrap_or_else(|| panic!("{check}: {:?}", result.faults));
     assert!(held, "{check}: {seen}");
     seen
@@ -42,7 +42,7 @@ fn broken(scenario: &Scenario, check: &str) -> String {
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.faults);
     let (held, seen) = shown(&result, check).unwrap_or_else(|| panic!("{check}: {:?}", result.faults));
     assert!(!held, "{check}: {seen}");
-    assert!(result.reasons.iter().any(|reason| reason.contains(check)), "{:?}", result.reasons);
+    assert!(result.reason_texts().iter().any(|reason| reason.contains(check)), "{:?}", result.reason_texts());
     seen
 }
 
@@ -90,7 +90,7 @@ fn leadership_that_moves_between_choice_and_injection_is_named() {
         records.iter_mut().filter(early).for_each(|record| record.at = at(FAULT - 1.0));
         let result = scenario.judge(records);
         assert_eq!(result.verdict, Verdict::Inconclusive);
-        result.reasons.join("; ")
+        result.explanation()
     };
     let raft = moved("etcd/status", LEADER);
     assert!(raft.contains("leadership moved from cp1 between target selection and injection"), "{raft}");
@@ -114,7 +114,7 @@ fn a_lost_quorum_is_confirmed_by_failed_writes() {
     // A single successful write during the outage disproves the loss of quorum.
     let out = |from: f64, t: f64| (FAULT + from..FAULT + 29.9).contains(&t);
     let taken = both().fails("etcd/put/cp1", FailureClass::Timeout, move |n, t| out(0.0, t) && n != 250);
-    assert!(broken(&taken, "quorum was lost").contains("1 of 2"), "{:?}", taken.judged().reasons);
+    assert!(broken(&taken, "quorum was lost").contains("1 of 2"), "{:?}", taken.judged().reason_texts());
     // Writes may still succeed in the first two seconds.
     holds(&both().fails("etcd/put/cp1", FailureClass::Timeout, move |_, t| out(1.5, t)), "quorum was lost");
     // Losing one member of three needs no evidence of a lost quorum.
@@ -209,7 +209,7 @@ fn a_fault_that_is_undone_early_need_not_be_seen_by_the_probes() {
         undone_after(seconds).responding("api/", responses)
     };
     let result = unseen(0.2).judged();
-    assert_eq!((result.verdict, shown(&result, check)), (Verdict::Pass, None), "{:?}", result.reasons);
+    assert_eq!((result.verdict, shown(&result, check)), (Verdict::Pass, None), "{:?}", result.reason_texts());
     assert_eq!(broken(&unseen(20.0), check), "no request failed after the injection");
 }
 
@@ -224,7 +224,12 @@ fn a_quick_restart_is_reported_if_observed_but_not_required() {
     ] {
         let check = format!("{process} on {node} stopped responding");
         let unseen = scenario(&kill(process, on), node).judged();
-        assert_eq!((unseen.verdict, shown(&unseen, &check)), (Verdict::Pass, None), "{:?}", unseen.reasons);
+        assert_eq!(
+            (unseen.verdict, shown(&unseen, &check)),
+            (Verdict::Pass, None),
+            "{:?}",
+            unseen.reason_texts()
+        );
         holds(&scenario(&kill(process, on), node).down(stream, FAULT, FAULT + 1.0), &check);
     }
     // A long freeze must be visible to the probes.
@@ -248,9 +253,13 @@ fn a_leadership_change_in_the_baseline_is_inconclusive() {
     ] {
         let result = moved(stream, 5.0).judged();
         assert_eq!(result.verdict, Verdict::Inconclusive);
-        assert!(result.reasons.iter().any(|reason| reason.contains(text)), "{:?}", result.reasons);
+        assert!(
+            result.reason_texts().iter().any(|reason| reason.contains(text)),
+            "{:?}",
+            result.reason_texts()
+        );
         let after = moved(stream, FAULT + 5.0).judged();
-        assert_eq!(after.verdict, Verdict::Pass, "{:?}", after.reasons);
+        assert_eq!(after.verdict, Verdict::Pass, "{:?}", after.reason_texts());
     }
 }
 
@@ -269,15 +278,15 @@ fn an_unrouted_node_is_skipped_unless_it_is_needed() {
         judged("workload/service/*").verdict,
         Verdict::Pass,
         "{:?}",
-        judged("workload/service/*").reasons
+        judged("workload/service/*").reason_texts()
     );
     assert_eq!(judged("workload/service/@others").verdict, Verdict::Pass);
     let needed = judged("workload/service/@target");
     assert_eq!(needed.verdict, Verdict::Inconclusive);
     assert!(
-        needed.reasons.iter().any(|r| r.contains("w1 did not route to the echo Service")),
+        needed.reason_texts().iter().any(|r| r.contains("w1 did not route to the echo Service")),
         "{:?}",
-        needed.reasons
+        needed.reason_texts()
     );
 }
 
@@ -298,6 +307,6 @@ fn an_upgrade_that_breaks_fails_and_one_that_cannot_begin_is_inconclusive() {
     };
     let failed = missing("kubeadm upgraded the node", true);
     let reason = "step 1 (upgrade) failed on cp1; expected: kubeadm upgraded the node; found: exit status 1";
-    assert_eq!((failed.verdict, failed.reasons), (Verdict::Fail, vec![reason.to_owned()]));
+    assert_eq!((failed.verdict, failed.reason_texts()), (Verdict::Fail, vec![reason.to_owned()]));
     assert_eq!(missing("kubeadm can upgrade to the new release", false).verdict, Verdict::Inconclusive);
 }

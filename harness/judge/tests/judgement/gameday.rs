@@ -30,7 +30,7 @@ fn a_repair_counts_from_the_fault_to_the_end_of_the_last_outage() {
     let game = game().fails(USERS, recoup_model::cluster::observation::FailureClass::Refused, relapses);
     let game = game.and(12.1, remark(RemarkKind::Noticed)).and(14.1, remark(RemarkKind::Diagnosed));
     let result = game.and(27.1, remark(RemarkKind::Diagnosed)).and(45.0, remark(RemarkKind::Mended)).judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let debrief = result.debrief.expect("a debrief");
     let times = [debrief.noticed, debrief.diagnosed, debrief.repaired, Some(debrief.outage)];
     assert_eq!(

@@ -44,7 +44,7 @@ fn growth(responses: impl Fn(u64) -> Option<u64>) -> AssertionResult {
 #[test]
 fn growth_within_its_limits_is_reported_with_its_slope() {
     let result = judged(|n| Some(100 + n / 10 * 300));
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let [cp1, .., w1, _] = &result.services[..] else { panic!("{:?}", result.services) };
     let medians: Vec<Span> = w1.stages.iter().map(|stage| stage.new.estimate.span()).collect();
     assert_eq!(medians, [100, 400, 700].map(Span::millis));

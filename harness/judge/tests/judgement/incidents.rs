@@ -76,7 +76,7 @@ fn a_gap_of_streams_together_needs_all_of_them_to_fail_at_once() {
             scenario.down(&format!("etcd/put/cp{n}"), from, from + 8.0)
         });
         let result = scenario.judged();
-        assert_eq!(result.verdict, verdict, "{:?}", result.reasons);
+        assert_eq!(result.verdict, verdict, "{:?}", result.reason_texts());
     }
 }
 

@@ -34,14 +34,19 @@ fn invariant<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResul
 fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
     let complete = scenario().read_back(|_, _| false).judged();
     let checked = invariant(&complete, "acknowledged writes");
-    assert_eq!((complete.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", complete.reasons);
+    assert_eq!(
+        (complete.verdict, checked.verdict),
+        (Verdict::Pass, Verdict::Pass),
+        "{:?}",
+        complete.reason_texts()
+    );
     // Four streams to API servers and three to etcd members make 600 writes each, 300 of them during the
     // freeze.
     assert!(checked.detail.starts_with("4200 acknowledged writes, 21"), "{}", checked.detail);
     assert!(checked.detail.contains("of them between injection and undo"), "{}", checked.detail);
     let lost = scenario().read_back(|stream, n| stream == "api/write/cp2/reused" && n == 150).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
-    assert!(lost.reasons[0].contains("starting with write 150,"), "{:?}", lost.reasons);
+    assert!(lost.reason_texts()[0].contains("starting with write 150,"), "{:?}", lost.reason_texts());
     let unread = scenario().judged();
     assert_eq!(invariant(&unread, "acknowledged writes").verdict, Verdict::Skipped);
     assert_eq!(unread.verdict, Verdict::Pass, "a skipped invariant does not affect the verdict");
@@ -57,9 +62,9 @@ fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
     let refused = refused.judged();
     assert_eq!(refused.verdict, Verdict::Inconclusive);
     assert!(
-        refused.reasons[0].contains("could not read the writes back through etcd/cp3"),
+        refused.reason_texts()[0].contains("could not read the writes back through etcd/cp3"),
         "{:?}",
-        refused.reasons
+        refused.reason_texts()
     );
 }
 
@@ -126,7 +131,7 @@ fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
     // The last write to a slot is lost, so an older one is found in its place.
     let lost = wrapping(16).read_back(|stream, n| stream == "api/write/cp2/reused" && n == 599 * 16).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
-    assert!(lost.reasons[0].contains("starting with write 9584,"), "{:?}", lost.reasons);
+    assert!(lost.reason_texts()[0].contains("starting with write 9584,"), "{:?}", lost.reason_texts());
 }
 
 #[test]
@@ -174,16 +179,17 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
 #[test]
 fn a_lost_write_fails_whatever_precondition_is_missing() {
     let lost = || scenario().read_back(|_, n| n == 150);
-    let aborted = || Event::ExperimentAborted { id: "a/b".into(), reason: "a snapshot failed".into() };
+    let aborted =
+        || Event::ExperimentAborted { id: "a/b".into(), reason: "a snapshot failed".into(), topic: None };
     for (scenario, missing) in [
         (Scenario { effective: false, ..lost() }, "had no effect"),
         (lost().down("workload/pod", 1.0, 30.0), "failed before the fault"),
         (lost().and(62.0, aborted()), "a snapshot failed"),
     ] {
         let result = scenario.judged();
-        assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
-        assert!(result.reasons[0].starts_with("acknowledged writes: "), "{:?}", result.reasons);
-        assert!(result.reasons[1].contains(missing), "{:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reason_texts());
+        assert!(result.reason_texts()[0].starts_with("acknowledged writes: "), "{:?}", result.reason_texts());
+        assert!(result.reason_texts()[1].contains(missing), "{:?}", result.reason_texts());
         // No assertion fails, and statistics exclude the experiment's times.
         assert!(result.assertions[0].verdict != Verdict::Fail && !counts(&result), "{:?}", result.assertions);
     }
@@ -197,7 +203,7 @@ fn a_late_write_does_not_fail_if_recoup_does_not_know_when_its_author_was_thawed
     let late = || led(&[(5.0, "cp1"), (27.0, "cp2"), (THAWED + 17.0, "cp1")], 1000.0);
     assert_eq!(late().down("workload/pod", 1.0, 9.0).judged().verdict, Verdict::Fail);
     let unknown = Scenario { effective: false, ..late() }.judged();
-    assert!(unknown.verdict == Verdict::Inconclusive && !unknown.spoiled(), "{:?}", unknown.reasons);
+    assert!(unknown.verdict == Verdict::Inconclusive && !unknown.spoiled(), "{:?}", unknown.reason_texts());
 }
 
 /// Writes through the load balancer make revisions 1000, 1001, …; one every 100 ms.

@@ -54,7 +54,7 @@ fn lease(from: f64) -> Scenario {
 #[test]
 fn a_new_holder_is_found_with_its_bounds() {
     let result = lease(5.0).judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert_bounds(&result, 5.0, 0.5);
     let lane = result.states.iter().find(|lane| lane.name == "holder of kube-scheduler").expect("a lane");
     assert_eq!(lane.spans.iter().map(|s| s.value.as_str()).collect::<Vec<_>>(), ["cp1", "cp2"]);
@@ -89,7 +89,7 @@ fn without_evidence_there_is_no_verdict() {
     {
         let result = scenario.judged();
         assert_eq!(result.verdict, Verdict::Inconclusive);
-        assert!(result.reasons[0].contains("step 1"), "{:?}", result.reasons);
+        assert!(result.reason_texts()[0].contains("step 1"), "{:?}", result.reason_texts());
     }
 }
 
@@ -102,7 +102,7 @@ fn an_unhealthy_cluster_is_inconclusive_before_the_fault_and_fails_after_it() {
 
 #[test]
 fn an_aborted_experiment_is_inconclusive_whatever_was_seen() {
-    let event = Event::ExperimentAborted { id: "a/b".into(), reason: "interrupted".into() };
+    let event = Event::ExperimentAborted { id: "a/b".into(), reason: "interrupted".into(), topic: None };
     assert_eq!(lease(1000.0).and(59.0, event).judged().verdict, Verdict::Inconclusive);
 }
 
@@ -177,7 +177,7 @@ fn a_pattern_without_streams_on_this_cluster_is_inconclusive() {
 }
 
 #[test]
-fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_decide() {
+fn conditions_on_pods_that_recoup_could_not_reach_prevent_a_pass() {
     let judged = |lines: &str| {
         let mut scenario = kill(lines);
         let from_nodes = |name: &str| name.starts_with("workload/") || name.starts_with("health/");
@@ -188,11 +188,15 @@ fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_dec
     let both = judged(&format!("{}\n    - {service}", asserted("gap: {of: api/read/lb/new, max: 1s}")));
     let verdicts: Vec<Verdict> = both.assertions.iter().map(|one| one.verdict).collect();
     assert_eq!(verdicts, [Verdict::Pass, Verdict::Skipped]);
-    assert_eq!(both.verdict, Verdict::Pass, "{:?}", both.reasons);
+    assert_eq!(both.verdict, Verdict::Inconclusive, "{:?}", both.reason_texts());
     for alone in [asserted(service), within("{stable: workload/service/*}", "5s")] {
         let alone = judged(&alone);
-        assert_eq!(alone.verdict, Verdict::Skipped, "{:?}", alone.reasons);
-        assert!(alone.reasons[0].contains("could not reach its sender pods"), "{:?}", alone.reasons);
+        assert_eq!(alone.verdict, Verdict::Skipped, "{:?}", alone.reason_texts());
+        assert!(
+            alone.reason_texts()[0].contains("could not reach its sender pods"),
+            "{:?}",
+            alone.reason_texts()
+        );
     }
 }
 
@@ -284,7 +288,7 @@ fn nodes_and_pods_are_followed_through_a_loss() {
     ] {
         let result = scenario(when);
         assert_bounds(&result, truth, 1.2);
-        assert_eq!(result.verdict, Verdict::Pass, "{when}: {:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{when}: {:?}", result.reason_texts());
     }
 }
 
@@ -349,9 +353,9 @@ fn a_replacement_during_the_fault_is_found_in_lists_and_in_responses() {
 fn an_assertion_about_lost_writes_needs_a_read_back() {
     let scenario = || kill(&asserted("noLostWrites: {}"));
     let complete = scenario().read_back(|_, _| false).judged();
-    assert_eq!(complete.verdict, Verdict::Pass, "{:?}", complete.reasons);
+    assert_eq!(complete.verdict, Verdict::Pass, "{:?}", complete.reason_texts());
     let lost = scenario().read_back(|stream, n| stream == "etcd/put/cp2" && n == 300).judged();
-    assert_eq!((lost.verdict, lost.reasons.len()), (Verdict::Fail, 1), "{:?}", lost.reasons);
+    assert_eq!((lost.verdict, lost.reasons.len()), (Verdict::Fail, 1), "{:?}", lost.reason_texts());
     assert_eq!(scenario().judged().verdict, Verdict::Inconclusive, "nothing was read back");
 }
 
@@ -480,11 +484,11 @@ const LEASE_KILL: &str = "signal: {process: kube-scheduler, on: {leaseHolder: ku
 #[test]
 fn a_time_within_the_prediction_passes_and_a_later_one_fails() {
     let inside = predicted(6.0);
-    assert_eq!(inside.verdict, Verdict::Pass, "{:?}", inside.reasons);
+    assert_eq!(inside.verdict, Verdict::Pass, "{:?}", inside.reason_texts());
     assert_eq!(inside.milestones[0].budget(), Some(Span::seconds(8)));
     let late = predicted(12.0);
     assert_eq!(late.verdict, Verdict::Fail);
-    assert!(late.reasons[0].contains("predicted: 4 s to 8 s"), "{:?}", late.reasons);
+    assert!(late.reason_texts()[0].contains("predicted: 4 s to 8 s"), "{:?}", late.reason_texts());
     assert_eq!(predicted(1000.0).verdict, Verdict::Fail, "the milestone was never reached");
 }
 
@@ -492,7 +496,7 @@ fn a_time_within_the_prediction_passes_and_a_later_one_fails() {
 fn a_time_below_the_prediction_is_inconclusive() {
     let soon = predicted(2.0);
     assert_eq!(soon.verdict, Verdict::Inconclusive);
-    let reason = &soon.reasons[0];
+    let reason = &soon.reason_texts()[0];
     assert!(reason.contains("sooner than the cluster's settings allow (4 s to 8 s)"), "{reason}");
 }
 
@@ -508,7 +512,11 @@ fn a_predicted_budget_without_a_prediction_does_not_pass() {
     scenario.plan.milestones[0].within = Some(Within::Predicted);
     let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("cannot predict this milestone"), "{:?}", result.reasons);
+    assert!(
+        result.reason_texts()[0].contains("cannot predict this milestone"),
+        "{:?}",
+        result.reason_texts()
+    );
 }
 
 #[test]
@@ -542,8 +550,8 @@ fn a_vendor_operation_has_effects_while_it_runs() {
     let scenario = Scenario::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
     let scenario = scenario.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);
     let result = with_operation(&scenario, 20.0);
-    assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
-    assert!(result.reasons[0].contains("gap api/read/lb/new"), "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reason_texts());
+    assert!(result.reason_texts()[0].contains("gap api/read/lb/new"), "{:?}", result.reason_texts());
     assert_eq!((result.faults[0].from, result.faults[0].to), (at(FAULT), Some(at(FAULT + 20.0))));
 }
 
@@ -561,7 +569,7 @@ fn the_duration_of_a_vendor_operation_is_not_recovery_time() {
         with_operation(&scenario.down("api/", FAULT + from, FAULT + to), 100.0)
     };
     let result = judged(90.0, 91.0);
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     let late = judged(90.0, 170.0).milestones;
     assert!(!late.is_empty() && late.iter().all(|one| one.verdict == Verdict::Fail), "{late:?}");
 }

@@ -55,13 +55,13 @@ fn outages(judged: &ExperimentResult) -> &[Outage] {
 fn a_late_response_is_not_a_lost_request() {
     let from = FAULT + 3.0;
     let late = frozen(none_lost(), from, from + 1.2).judged();
-    assert_eq!(late.verdict, Verdict::Pass, "{:?}", late.reasons);
+    assert_eq!(late.verdict, Verdict::Pass, "{:?}", late.reason_texts());
     // The delay still counts as an outage.
     assert_eq!(outages(&late)[0].reasons, [("slow".to_owned(), 2)]);
 
     let lost = frozen(none_lost(), from, from + 3.1).judged();
-    assert_eq!(lost.verdict, Verdict::Fail, "{:?}", lost.reasons);
-    assert!(lost.reasons[0].contains("1 attempt (timeout)"), "{:?}", lost.reasons);
+    assert_eq!(lost.verdict, Verdict::Fail, "{:?}", lost.reason_texts());
+    assert!(lost.reason_texts()[0].contains("1 attempt (timeout)"), "{:?}", lost.reason_texts());
     // The longer timeout does not widen the bounds: the outage was known after one second.
     assert!(outages(&lost)[0].start_high <= at(from + 1.1), "{:?}", outages(&lost));
 }
@@ -71,14 +71,14 @@ fn a_late_response_is_not_a_lost_request() {
 fn a_request_pending_at_the_end_is_not_lost() {
     let cut_off = |from: f64, to: f64| failing(none_lost(), from..to, 0.0..0.0).judged();
     let one = cut_off(58.75, 58.85);
-    assert_eq!(one.verdict, Verdict::Pass, "{:?}", one.reasons);
+    assert_eq!(one.verdict, Verdict::Pass, "{:?}", one.reason_texts());
     assert!(
         one.assertions[0].detail.contains("excluding 1 that recoup could not measure"),
         "{}",
         one.assertions[0].detail
     );
     let many = cut_off(57.05, 59.0);
-    assert_eq!(many.verdict, Verdict::Inconclusive, "{:?}", many.reasons);
+    assert_eq!(many.verdict, Verdict::Inconclusive, "{:?}", many.reason_texts());
 }
 
 #[test]
@@ -100,15 +100,19 @@ fn requests_hanging_when_the_fault_ends_count() {
         frozen(scenario, back - hangs, back + 5.0).judged()
     };
     let long = judged(2.9);
-    assert_eq!(long.verdict, Verdict::Fail, "{:?}", long.reasons);
+    assert_eq!(long.verdict, Verdict::Fail, "{:?}", long.reason_texts());
     assert_eq!(judged(0.9).verdict, Verdict::Pass, "no request was slow yet when the fault ended");
 }
 
 #[test]
 fn an_outage_that_began_earlier_is_not_attributed_to_the_fault() {
     let judged = frozen(none_lost(), FAULT - 1.9, 1000.0).judged();
-    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
-    assert!(judged.reasons[0].contains("attempts failed before the fault"), "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reason_texts());
+    assert!(
+        judged.reason_texts()[0].contains("attempts failed before the fault"),
+        "{:?}",
+        judged.reason_texts()
+    );
 }
 
 #[test]

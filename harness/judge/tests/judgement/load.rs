@@ -92,7 +92,7 @@ use StageState::{Ceased, GaveOut, Held, Unclear};
 #[test]
 fn a_sustained_load_has_no_knee() {
     let result = ramp("400/s", |_, _| {}).judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert_eq!(summary(&result), "the cluster sustained 400/s, the highest rate tested");
     let load = &result.loads[0];
     assert_eq!((load.stages.len(), load.seconds.len()), (4, 40));
@@ -111,14 +111,14 @@ fn rejections_mark_the_knee_and_the_required_rate_decides() {
     };
     let result = ramp("200/s", busy).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Ceased]);
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert!(
         summary(&result)
             .starts_with("the cluster sustained 200/s; it failed at 300/s because 150 of 3000 requests")
     );
     assert_eq!(ramp("300/s", busy).judged().verdict, Verdict::Fail);
     let between = ramp("250/s", busy).judged();
-    assert_eq!(between.verdict, Verdict::Inconclusive, "250/s was not tested: {:?}", between.reasons);
+    assert_eq!(between.verdict, Verdict::Inconclusive, "250/s was not tested: {:?}", between.reason_texts());
 }
 
 /// Leaders that renew every 26 s (a retry period that OpenShift recommends) must not fail the first rate.
@@ -130,7 +130,7 @@ fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
     assert_eq!(scenario.judged().verdict, Verdict::Fail, "too long for the defaults");
     scenario.plan.grace = LEASES.map(|lease| (lease.to_owned(), Span::seconds(164))).into();
     let result = scenario.judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
 }
 
 #[test]
@@ -163,10 +163,14 @@ fn an_overloaded_generator_says_nothing_about_the_cluster() {
     };
     let result = ramp("200/s", late(2)).judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("the requests were sent on schedule"), "{:?}", result.reasons);
+    assert!(
+        result.reason_texts()[0].contains("the requests were sent on schedule"),
+        "{:?}",
+        result.reason_texts()
+    );
     // The generator may fall behind above the required rate.
     let result = ramp("200/s", late(4)).judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     assert_eq!(states(&result), [Held, Held, Held, GaveOut]);
     assert!(
         summary(&result)
@@ -192,7 +196,7 @@ fn a_truncated_load_is_inconclusive() {
     scenario.more.pop();
     let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("39 of 40 seconds"), "{:?}", result.reasons);
+    assert!(result.reason_texts()[0].contains("39 of 40 seconds"), "{:?}", result.reason_texts());
 }
 
 #[test]
@@ -211,7 +215,7 @@ fn an_attempt_that_is_missed_in_a_later_stage_leaves_the_earlier_one_unclear() {
     let of = |expected| converged(&ramp(expected, |_, _| {}), 36.5, 12.0);
     let result = of("300/s");
     assert_eq!(states(&result), [Held, Held, Unclear, Ceased]);
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reason_texts());
     assert_eq!((of("200/s").verdict, of("400/s").verdict), (Verdict::Pass, Verdict::Fail));
 }
 
@@ -237,7 +241,7 @@ fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
         [Held, Unclear, Ceased, Held],
         "renewals stop at 22 s and are overdue by 37 s"
     );
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
 }
 
 /// Times count from the signal; the load is only background.

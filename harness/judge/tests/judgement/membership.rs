@@ -58,24 +58,28 @@ fn a_member_list_mismatch_makes_quorum_experiments_inconclusive() {
     for (members, words) in differing() {
         let result = listed(ETCD, "cp1", members, None).judged();
         assert_eq!(result.verdict, Verdict::Inconclusive, "{words}");
-        let [reason] = &result.reasons[..] else { panic!("{:?}", result.reasons) };
+        let [reason] = &result.reason_texts()[..] else { panic!("{:?}", result.reason_texts()) };
         assert!(reason.starts_with("no fault was injected, because") && reason.contains(words), "{reason}");
         assert!(!result.notes.iter().any(|note| note.contains(words)), "reported twice: {:?}", result.notes);
     }
     let failure = Failure::new(FailureClass::Timeout, "no response within 2s");
     let result = listed(ETCD, "cp1", Vec::new(), Some(failure)).judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("etcd's member list cannot be read"), "{:?}", result.reasons);
+    assert!(
+        result.reason_texts()[0].contains("etcd's member list cannot be read"),
+        "{:?}",
+        result.reason_texts()
+    );
 }
 
 #[test]
 fn a_member_list_mismatch_only_adds_a_note_to_other_experiments() {
     let plain = listed(KUBELET, "w1", three(), None).judged();
-    assert_eq!(plain.verdict, Verdict::Pass, "{:?}", plain.reasons);
+    assert_eq!(plain.verdict, Verdict::Pass, "{:?}", plain.reason_texts());
     assert!(!plain.notes.iter().any(|note| note.contains("member list")), "{:?}", plain.notes);
     for (members, words) in differing() {
         let result = listed(KUBELET, "w1", members, None).judged();
-        assert_eq!(result.verdict, Verdict::Pass, "{words}: {:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{words}: {:?}", result.reason_texts());
         assert!(result.notes.iter().any(|note| note.contains(words)), "{words}: {:?}", result.notes);
     }
 }

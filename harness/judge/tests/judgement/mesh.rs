@@ -116,7 +116,7 @@ fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
             .and(FAULT + replaced, Event::PodsReplaced { step: 1, missing, seen });
         scenario
             .judged()
-            .reasons
+            .reason_texts()
             .iter()
             .any(|reason| reason.starts_with(&format!("{stream}: recoup could not measure")))
     };

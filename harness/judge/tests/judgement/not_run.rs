@@ -18,17 +18,23 @@ fn run(format: u32, planned: &[&str], events: impl IntoIterator<Item = Event>) -
 }
 
 fn passed(id: &str, trial: u32) -> Event {
-    let result = ExperimentResult { id: id.into(), trial, verdict: Verdict::Pass, ..Default::default() };
+    let mut result = ExperimentResult::default();
+    result.id = id.into();
+    result.trial = trial;
+    result.verdict = Verdict::Pass;
     Event::ExperimentFinished { result: Box::new(result) }
 }
 
 fn skipped(id: &str, reason: &str) -> Event {
-    Event::ExperimentSkipped { id: id.into(), hypothesis: String::new(), reason: reason.into() }
+    serde_json::from_value(
+        serde_json::json!({"event": "experimentSkipped", "id": id, "hypothesis": "", "reason": reason}),
+    )
+    .expect("an event")
 }
 
 fn inconclusive(run: &RunResult) -> Vec<String> {
     let all = run.experiments.iter().filter(|one| one.verdict == Verdict::Inconclusive);
-    all.map(|one| format!("{} {}: {}", one.id, one.trial, one.reasons.join("; "))).collect()
+    all.map(|one| format!("{} {}: {}", one.id, one.trial, one.explanation())).collect()
 }
 
 const END: Event = Event::RunFinished { interrupted: false };
@@ -43,10 +49,10 @@ fn the_repetitions_after_a_cut_are_inconclusive_in_every_format() {
         );
         let why = "not run: the record stops before this experiment began";
         assert_eq!(inconclusive(&cut), [format!("b 2: {why}"), format!("c 1: {why}")]);
-        assert_eq!(cut.verdict(), Verdict::Inconclusive);
+        assert_eq!(cut.verdict, Verdict::Inconclusive);
     }
     assert_eq!(
-        run(FORMAT, &["a"], [passed("a", 1)]).verdict(),
+        run(FORMAT, &["a"], [passed("a", 1)]).verdict,
         Verdict::Inconclusive,
         "without its last line, it is unknown whether the run undid its faults"
     );
@@ -65,21 +71,21 @@ fn an_interrupted_run_lists_a_limited_number_of_repetitions() {
 
 #[test]
 fn a_run_that_an_error_ended_does_not_pass() {
-    let error = Event::ExperimentAborted { id: "b".into(), reason: "no Docker".into() };
+    let error = Event::ExperimentAborted { id: "b".into(), reason: "no Docker".into(), topic: None };
     let ended = run(FORMAT, &["a", "b", "c"], [passed("a", 1), error, END]);
     assert_eq!(inconclusive(&ended), ["b 1: not run: no Docker", "c 1: not run: no Docker"]);
     for (format, reason) in
         [(6, "the cluster for b could not be had: x"), (8, "there is no usable cluster for b: x")]
     {
         let released = run(format, &["a", "b"], [passed("a", 1), skipped("b", reason), END]);
-        assert_eq!(released.verdict(), Verdict::Inconclusive, "{reason}");
+        assert_eq!(released.verdict, Verdict::Inconclusive, "{reason}");
     }
 }
 
 #[test]
 fn what_was_skipped_on_purpose_is_not_missing() {
     // In released versions, a test run also lists the experiments that its filter excluded.
-    assert_eq!(run(8, &["a", "b"], [passed("a", 1), END]).verdict(), Verdict::Pass);
+    assert_eq!(run(8, &["a", "b"], [passed("a", 1), END]).verdict, Verdict::Pass);
     let stopped = run(FORMAT, &["a", "b"], [passed("a", 1), skipped("b", "stopped by --fail-fast")]);
     assert_eq!(inconclusive(&stopped), [""; 0]);
 }

@@ -29,7 +29,7 @@ fn seconds(span: Span) -> f64 {
 fn an_operation_longer_than_the_allowed_gap_fails() {
     let gap = |took| held_up("  assertions:\n    - gap: {of: converge, max: 60s}", took);
     let late = gap(69.2);
-    assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reasons);
+    assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reason_texts());
     let Some(Measure::Measured { low, value, high }) = late.assertions[0].measure else {
         panic!("{:?}", late.assertions)
     };
@@ -45,7 +45,7 @@ fn slow_operations_in_a_row_are_not_added_up() {
     let lines = "  probes: {convergence: {enabled: true, period: 10s}}\n  assertions:\n    - gap: {of: converge, max: 60s}";
     let scenario = Scenario { ends: 120.0, ..Scenario::new(kill, lines, "cp1") };
     let slow = scenario.takes("converge", |_, t| if t > FAULT { 9.0 } else { 0.5 }).judged();
-    assert_eq!(slow.verdict, Verdict::Pass, "{:?}", slow.reasons);
+    assert_eq!(slow.verdict, Verdict::Pass, "{:?}", slow.reason_texts());
     let Some(Measure::Measured { value, .. }) = slow.assertions[0].measure else {
         panic!("{:?}", slow.assertions)
     };
@@ -67,6 +67,6 @@ fn a_gap_without_an_outage_reports_the_longest_operation() {
 fn an_operation_reaches_its_milestone_when_it_ends() {
     let lines = "  milestones:\n    - {name: m, when: {stable: converge}, within: 30s}";
     let late = held_up(lines, 40.0);
-    assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reasons);
+    assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reason_texts());
     assert_eq!(held_up(lines, 20.0).verdict, Verdict::Pass);
 }

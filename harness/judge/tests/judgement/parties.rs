@@ -5,7 +5,7 @@ use recoup_model::{
     plan::App,
     record::event::Event,
     result::{
-        ExperimentResult, ReasonKind,
+        ReasonKind,
         Verdict::{self, Fail, Inconclusive, Pass, Skipped},
     },
     streams::streams,
@@ -75,8 +75,11 @@ fn an_application_of_which_nothing_is_checked_does_not_pass() {
 #[test]
 fn failures_are_equal_whatever_was_measured_and_whichever_version_stored_them() {
     let [short, long] = [20.0, 30.0].map(|until| shop().down("shop", 15.0, until).judged());
-    assert_ne!(short.reasons, long.reasons);
-    let stored = ExperimentResult { grounds: Vec::new(), ..long.clone() };
+    assert_ne!(short.reason_texts(), long.reason_texts());
+    let mut stored = serde_json::to_value(&long).unwrap();
+    stored.as_object_mut().unwrap().remove("grounds").unwrap();
+    let mut stored = serde_json::from_value(stored).unwrap();
+    recoup_model::upgrade::result(&mut stored);
     for result in [short, long, stored] {
         assert_eq!(Vec::from_iter(result.failures()), [ReasonKind::Gap.of("shop")]);
     }

@@ -31,7 +31,7 @@ fn an_outage_caused_by_the_undo_is_timed_from_the_undo() {
         Scenario { undo: Some(back), ..scenario.down("api/write/cp2", from, to) }.judged()
     };
     let not_seen = |result: ExperimentResult| {
-        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
         assert!(matches!(result.milestones[0].measure, Measure::NotSeen { .. }), "{:?}", result.milestones);
     };
     not_seen(judged("fault", back + 0.5, back + 2.0));
@@ -49,8 +49,12 @@ fn a_stream_that_allows_no_loss_needs_a_lossless_baseline() {
         kill(&asserted(&gap)).down("api/write/cp2", 0.5, 0.55).judged()
     };
     let strict = lost_before("0s");
-    assert_eq!(strict.verdict, Verdict::Inconclusive, "{:?}", strict.reasons);
-    assert!(strict.reasons[0].contains("a `gap` of 0s cannot be judged"), "{:?}", strict.reasons);
+    assert_eq!(strict.verdict, Verdict::Inconclusive, "{:?}", strict.reason_texts());
+    assert!(
+        strict.reason_texts()[0].contains("a `gap` of 0s cannot be judged"),
+        "{:?}",
+        strict.reason_texts()
+    );
     assert_eq!(
         lost_before("1s").verdict,
         Verdict::Pass,
@@ -97,12 +101,12 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
         Scenario { more: used(others), ..scenario }.judged()
     };
     let contended = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
-    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
+    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reason_texts());
     assert!(
-        contended.reasons[0]
+        contended.reason_texts()[0]
             .starts_with("the host was busy: other processes used 60 % of its CPU time for 50 s of the"),
         "{:?}",
-        contended.reasons
+        contended.reason_texts()
     );
     assert_eq!(contended.milestones[0].verdict, Verdict::Inconclusive);
     let shares = contended.machine.expect("the host's CPU usage");
@@ -115,7 +119,7 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
         ("busy for a moment, which explains five seconds and not thirty", moment, 30.0),
     ] {
         let judged = late(others, lasts);
-        assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reasons);
+        assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reason_texts());
     }
 }
 
@@ -135,8 +139,8 @@ fn contention_names_the_hypervisor_if_it_took_the_most() {
         });
         let scenario = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
         let judged = Scenario { more, ..scenario }.judged();
-        assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
-        assert!(judged.reasons[0].contains(blamed), "{:?}", judged.reasons);
+        assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reason_texts());
+        assert!(judged.reason_texts()[0].contains(blamed), "{:?}", judged.reason_texts());
     }
 }
 
@@ -157,13 +161,13 @@ fn the_container_runtime_does_not_count_as_contention() {
         Scenario { more, ..scenario }.judged()
     };
     let with_runtime = judged(true);
-    assert_eq!(with_runtime.verdict, Verdict::Fail, "{:?}", with_runtime.reasons);
+    assert_eq!(with_runtime.verdict, Verdict::Fail, "{:?}", with_runtime.reason_texts());
     let shares = with_runtime.machine.expect("the host's CPU usage");
     assert_eq!((shares.runtime_permille, shares.others_permille), (Some(500), 100));
     assert!(shares.to_string().contains("container runtime 50 %, other processes 10 %"), "{shares}");
     // Older records without this reading keep their verdicts.
     let old = judged(false);
-    assert_eq!(old.verdict, Verdict::Inconclusive, "{:?}", old.reasons);
+    assert_eq!(old.verdict, Verdict::Inconclusive, "{:?}", old.reason_texts());
     let shares = old.machine.expect("the host's CPU usage");
     assert_eq!((shares.runtime_permille, shares.others_permille), (None, 600));
     assert!(!shares.to_string().contains("runtime"), "{shares}");
@@ -177,9 +181,9 @@ fn contention_explains_only_lateness() {
     let judged = Scenario { more: used(|_| 650), undo: Some(FAULT + 20.0), ..scenario }.judged();
     assert_eq!(judged.verdict, Verdict::Inconclusive);
     assert!(
-        judged.reasons[0].ends_with("the fault was too weak to test the cluster"),
+        judged.reason_texts()[0].ends_with("the fault was too weak to test the cluster"),
         "{:?}",
-        judged.reasons
+        judged.reason_texts()
     );
 }
 
@@ -189,11 +193,11 @@ fn the_worst_outage_decides_and_not_the_longest() {
     let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 5s}"));
     let judged =
         scenario.down("api/write/cp2", FAULT, FAULT + 4.0).down("api/write/cp3", 57.0, 1000.0).judged();
-    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reason_texts());
     assert!(
-        judged.reasons[0].contains("writes to the API server of cp3 failed for more than"),
+        judged.reason_texts()[0].contains("writes to the API server of cp3 failed for more than"),
         "{:?}",
-        judged.reasons
+        judged.reason_texts()
     );
 }
 
@@ -206,7 +210,7 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
         scenario.fails("api/write/cp2/reused", FailureClass::Observer, lost).judged()
     };
     let few = losing(100);
-    assert_eq!(few.verdict, Verdict::Pass, "{:?}", few.reasons);
+    assert_eq!(few.verdict, Verdict::Pass, "{:?}", few.reason_texts());
     assert!(
         few.assertions[0].detail.contains("that recoup could not measure)"),
         "{}",
@@ -215,9 +219,9 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     let many = losing(20);
     assert_eq!(many.verdict, Verdict::Inconclusive);
     assert!(
-        many.reasons[0].contains("attempts since the fault, so it is unknown whether any failed"),
+        many.reason_texts()[0].contains("attempts since the fault, so it is unknown whether any failed"),
         "{:?}",
-        many.reasons
+        many.reason_texts()
     );
 }
 
@@ -229,9 +233,9 @@ fn brief_contention_does_not_explain_a_cluster_that_stays_unhealthy() {
         Scenario { more: used(others), after: vec!["cp2 is not ready".into()], ..scenario }.judged()
     };
     let throughout = unhealthy(|_| 650);
-    assert_eq!(throughout.verdict, Verdict::Inconclusive, "{:?}", throughout.reasons);
+    assert_eq!(throughout.verdict, Verdict::Inconclusive, "{:?}", throughout.reason_texts());
     let moment = unhealthy(moment);
-    assert_eq!(moment.verdict, Verdict::Fail, "{:?}", moment.reasons);
+    assert_eq!(moment.verdict, Verdict::Fail, "{:?}", moment.reason_texts());
 }
 
 /// All pods and sender pods on an untargeted node stalled for a second, and six requests failed an experiment that allowed
@@ -251,11 +255,11 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
         scenario.judged()
     };
     let still = judged("cp1", to);
-    assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reasons);
-    assert!(still.reasons[0].contains("w2 stalled completely"), "{:?}", still.reasons);
+    assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reason_texts());
+    assert!(still.reason_texts()[0].contains("w2 stalled completely"), "{:?}", still.reason_texts());
     // Either the node was a target, or its sender pod lost only one attempt.
     for (why, judged) in [("targeted", judged("w2", to)), ("healthy", judged("cp1", from + 0.05))] {
-        assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reasons);
+        assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reason_texts());
     }
 }
 
@@ -269,7 +273,7 @@ fn a_node_without_echo_pods_is_not_considered_stalled() {
         .fails("podmesh/w2", FailureClass::Observer, |_, _| true)
         .takes("podmesh/w2", |_, _| 1.5)
         .judged();
-    assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reason_texts());
 }
 
 /// A hypervisor gave half of the host to others, and a worker that went NotReady failed an experiment without
@@ -284,10 +288,10 @@ fn contention_explains_a_side_effect_in_an_experiment_without_a_fault() {
         scenario.expecting(&lines).judged()
     };
     let contended = judged(|_| 650);
-    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
+    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reason_texts());
     let quiet = judged(|_| 0);
-    assert_eq!(quiet.verdict, Verdict::Fail, "{:?}", quiet.reasons);
-    assert!(quiet.reasons[0].contains("after the start of observation"), "{:?}", quiet.reasons);
+    assert_eq!(quiet.verdict, Verdict::Fail, "{:?}", quiet.reason_texts());
+    assert!(quiet.reason_texts()[0].contains("after the start of observation"), "{:?}", quiet.reason_texts());
 }
 
 /// Like other late recoveries, flapping is attributed to external CPU contention, but not to the cluster's
@@ -325,15 +329,15 @@ fn a_host_saturated_before_the_fault_invalidates_a_late_result() {
         Scenario { more, ..kill(&writes_within(budget)).down("api/write/cp2", FAULT, FAULT + 8.0) }.judged()
     };
     let full = judged(300, "5s");
-    assert_eq!((full.verdict, full.spoiled()), (Verdict::Inconclusive, true), "{:?}", full.reasons);
-    assert!(full.reasons[0].contains("too small or too slow"), "{:?}", full.reasons);
+    assert_eq!((full.verdict, full.spoiled()), (Verdict::Inconclusive, true), "{:?}", full.reason_texts());
+    assert!(full.reason_texts()[0].contains("too small or too slow"), "{:?}", full.reason_texts());
     // If the host had spare CPU before the fault, saturation is attributed to the cluster.
     assert_eq!(judged(3_000, "5s").verdict, Verdict::Fail);
     // On a saturated host, a result close to its budget is retried, just like a result beyond it.
     let near = judged(300, "7850ms");
-    assert!(near.spoiled(), "{:?}", near.reasons);
+    assert!(near.spoiled(), "{:?}", near.reason_texts());
     let near = judged(3_000, "7850ms");
-    assert_eq!((near.verdict, near.spoiled()), (Verdict::Inconclusive, false), "{:?}", near.reasons);
+    assert_eq!((near.verdict, near.spoiled()), (Verdict::Inconclusive, false), "{:?}", near.reason_texts());
 }
 
 /// On Kubernetes 1.36, no pod was ready for 20 s, and recoup blamed contention that had ended 30 s earlier.
@@ -360,7 +364,7 @@ fn contention_does_not_explain_an_earlier_outage() {
     };
     for text in [writes_within("5s"), asserted("gap: {of: api/write/cp2/reused, max: 1s}")] {
         let judged = judged(&text);
-        assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
+        assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reason_texts());
     }
 }
 
@@ -447,10 +451,11 @@ fn a_busy_host_is_a_reason_for_an_unsteady_baseline_and_not_for_a_rejected_step(
         let mut records = scenario.records();
         records.extend(used(|_| 650));
         records.retain(|one| one.at < at(FAULT - 1.0));
-        scenario.judge(records).typed_reasons().iter().any(|one| one.kind() == ReasonKind::BusyMachine)
+        scenario.judge(records).reasons.clone().iter().any(|one| one.kind() == ReasonKind::BusyMachine)
     };
     let scenario = || kill(&writes_within("5s"));
     assert!(blames_host(scenario().down("api/write/cp2", 1.0, 5.0)));
-    let rejected = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was rejected".into() };
+    let rejected =
+        Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was rejected".into(), topic: None };
     assert!(!blames_host(scenario().and(8.0, rejected)));
 }

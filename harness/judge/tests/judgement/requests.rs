@@ -142,7 +142,12 @@ fn the_return_of_a_watch_is_timed_from_the_rule_match() {
         requests.judged(CUT, RETURN)
     };
     let soon = back_after(9.0);
-    assert_eq!((soon.verdict, soon.faults[0].from), (Verdict::Pass, at(FIRST_MATCH)), "{:?}", soon.reasons);
+    assert_eq!(
+        (soon.verdict, soon.faults[0].from),
+        (Verdict::Pass, at(FIRST_MATCH)),
+        "{:?}",
+        soon.reason_texts()
+    );
     let Some(Measure::Measured { value, .. }) = soon.assertions[0].measure else { panic!("{soon:?}") };
     assert!((Span::millis(8999)..=Span::millis(9001)).contains(&value), "{value}");
     assert!(
@@ -175,7 +180,7 @@ fn only_a_sustained_watch_of_the_pod_or_of_its_replacement_is_a_return() {
 fn a_rule_without_a_match_or_a_lost_relay_gives_no_verdict() {
     let missed = Requests::default().judged(CUT, RETURN);
     assert_eq!(missed.verdict, Verdict::Inconclusive);
-    assert!(missed.reasons[0].contains("the requests were get nodes"), "{:?}", missed.reasons);
+    assert!(missed.reason_texts()[0].contains("the requests were get nodes"), "{:?}", missed.reason_texts());
     let mut unseen = Requests::with_cut_watch();
     unseen.0.push(record(FIRST_MATCH + 1.0, Event::RelayLost { node: "w1".into() }));
     assert_eq!(unseen.judged(CUT, RETURN).verdict, Verdict::Inconclusive);
@@ -262,7 +267,11 @@ fn a_leader_that_the_proxy_has_delayed_is_no_steady_state() {
     };
     let late = judged("kube-scheduler", FAULT - 9.5);
     assert_eq!(late.verdict, Verdict::Inconclusive);
-    assert!(late.reasons[0].contains("had not renewed its Lease through the proxy"), "{:?}", late.reasons);
+    assert!(
+        late.reason_texts()[0].contains("had not renewed its Lease through the proxy"),
+        "{:?}",
+        late.reason_texts()
+    );
     assert_eq!(judged("kube-scheduler", FAULT - 4.0).verdict, Verdict::Pass);
     assert_eq!(judged("kubelet", FAULT - 9.5).verdict, Verdict::Pass);
 }

@@ -18,7 +18,7 @@ fn gap(max: &str, lasted: f64) -> Scenario {
 
 fn inconclusive(scenario: &Scenario) -> ExperimentResult {
     let judged = scenario.judged();
-    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reason_texts());
     judged
 }
 
@@ -26,12 +26,15 @@ fn inconclusive(scenario: &Scenario) -> ExperimentResult {
 #[test]
 fn a_time_that_straddles_its_budget_is_not_retried() {
     let near = inconclusive(&gap("5s", 5.05));
-    assert!(!near.spoiled(), "{:?}", near.reasons);
-    assert_eq!((near.assertions[0].cause, &near.findings), (Some(Cause::Finding), &near.reasons));
+    assert!(!near.spoiled(), "{:?}", near.reason_texts());
+    assert_eq!(
+        (near.assertions[0].cause, near.findings().count()),
+        (Some(Cause::Finding), near.reasons.len())
+    );
 
     let milestone = within("{stable: api/write/cp2/reused}", "6s");
     let near = inconclusive(&kill(&milestone).down("api/write/cp2", FAULT + 1.0, FAULT + 6.05));
-    assert!(near.reasons[0].contains("is within the margin of error"), "{:?}", near.reasons);
+    assert!(near.reason_texts()[0].contains("is within the margin of error"), "{:?}", near.reason_texts());
     assert!(!near.spoiled() && near.milestones[0].cause == Some(Cause::Finding), "{:?}", near.milestones[0]);
 }
 
@@ -39,7 +42,7 @@ fn a_time_that_straddles_its_budget_is_not_retried() {
 #[test]
 fn observed_cluster_behavior_is_not_retried() {
     let held = inconclusive(&kill(&asserted("oldHolderStaysOut: kube-scheduler")));
-    assert!(!held.spoiled(), "{:?}", held.reasons);
+    assert!(!held.spoiled(), "{:?}", held.reason_texts());
 }
 
 #[test]
@@ -55,8 +58,12 @@ fn lost_samples_or_an_ineffective_fault_invalidate_the_attempt() {
         [(few, "recoup could not measure"), (ineffective, "no effect"), (unsteady, "leader changed")]
     {
         let judged = inconclusive(&scenario);
-        assert!(judged.spoiled(), "{:?} {:?}", judged.reasons, judged.findings);
-        assert!(judged.reasons.iter().any(|reason| reason.contains(why)), "{:?}", judged.reasons);
+        assert!(judged.spoiled(), "{:?} {:?}", judged.reason_texts(), judged.reasons);
+        assert!(
+            judged.reason_texts().iter().any(|reason| reason.contains(why)),
+            "{:?}",
+            judged.reason_texts()
+        );
     }
 }
 
@@ -73,7 +80,7 @@ fn a_node_that_joins_or_leaves_invalidates_the_experiment() {
     });
     let judged = inconclusive(&changed);
     assert_eq!(
-        judged.reasons,
+        judged.reason_texts(),
         ["node w2 left during the experiment", "node w3 joined during the experiment"]
     );
     assert!(judged.spoiled());
@@ -88,7 +95,7 @@ fn a_node_that_a_vendor_operation_loses_invalidates_the_experiment() {
         Observed::Nodes(list) if t > 20.0 => Ok(Observed::Nodes(list[..4].to_vec())),
         all => Ok(all),
     });
-    assert_eq!(inconclusive(&fewer).reasons, ["node w2 left during the experiment"]);
+    assert_eq!(inconclusive(&fewer).reason_texts(), ["node w2 left during the experiment"]);
 }
 
 /// Autoscalers, upgrades and colleagues drain nodes, and the pods there fail.
@@ -103,7 +110,7 @@ fn a_node_that_somebody_drains_invalidates_the_experiment() {
             all => Ok(all),
         });
         let judged = inconclusive(&drained);
-        assert_eq!(judged.reasons, ["node w2 was cordoned during the experiment"]);
+        assert_eq!(judged.reason_texts(), ["node w2 was cordoned during the experiment"]);
         assert!(judged.spoiled());
     }
 }
@@ -113,7 +120,7 @@ fn a_node_that_somebody_drains_invalidates_the_experiment() {
 fn a_finding_is_kept_in_an_invalid_attempt() {
     let lines = "  assertions:\n    - gap: {of: api/write/cp2/reused, max: 5s}\n    - gap: {of: api/write/elsewhere/reused, max: 1s}";
     let both = inconclusive(&kill(lines).down("api/write/cp2", FAULT + 1.0, FAULT + 6.05));
-    assert_eq!((both.reasons.len(), both.findings.len()), (2, 1), "{:?}", both.reasons);
+    assert_eq!((both.reasons.len(), both.findings().count()), (2, 1), "{:?}", both.reason_texts());
     assert!(!both.spoiled());
 }
 
@@ -124,9 +131,9 @@ fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
     let ineffective = inconclusive(&Scenario { effective: false, ..gap("5s", 20.0) });
     assert!(!ineffective.spoiled());
     assert!(
-        ineffective.reasons[1].starts_with("besides, gap api/write/cp2/reused: "),
+        ineffective.reason_texts()[1].starts_with("gap api/write/cp2/reused: "),
         "{:?}",
-        ineffective.reasons
+        ineffective.reason_texts()
     );
     let leaders = |stream: &Stream, n, t| Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n));
     let unsteady = inconclusive(&gap("5s", 20.0).responding("etcd/status", leaders));

@@ -31,9 +31,15 @@ fn ready(fingerprint: Fingerprint) -> Record {
 fn end(id: &str, reason: &str) -> [Record; 2] {
     let id = id.into();
     let hypothesis = "h".into();
-    let reason = reason.into();
     [
-        record(70.0, Event::ExperimentSkipped { id, hypothesis, reason }),
+        record(
+            70.0,
+            Event::ExperimentSkipped {
+                id,
+                hypothesis,
+                reasons: vec![recoup_model::result::ReasonKind::Unmet.skip(reason)],
+            },
+        ),
         record(71.0, Event::RunFinished { interrupted: false }),
     ]
 }
@@ -77,7 +83,7 @@ fn a_complete_record_gives_every_experiment_once() {
     assert!(!result.incomplete && !result.simulated);
     let verdicts: Vec<_> = result.experiments.iter().map(|e| (e.id.as_str(), e.verdict)).collect();
     assert_eq!(verdicts, [("a/b", Verdict::Pass), ("c/d", Verdict::Skipped)]);
-    assert_eq!(result.experiments[1].reasons, ["no second worker"]);
+    assert_eq!(result.experiments[1].reason_texts(), ["no second worker"]);
     let overhead = result.overhead.expect("overhead");
     assert_eq!(
         (overhead.cpu_permille, overhead.rss_kib),
@@ -93,7 +99,11 @@ fn a_record_that_is_cut_off_is_incomplete_and_its_last_experiment_inconclusive()
     let result = run_result(&all).expect("a record");
     assert!(result.incomplete);
     assert_eq!(result.experiments.iter().map(|e| e.verdict).collect::<Vec<_>>(), [Verdict::Inconclusive]);
-    assert!(result.experiments[0].reasons[0].contains("stops before"), "{:?}", result.experiments[0].reasons);
+    assert!(
+        result.experiments[0].reason_texts()[0].contains("stops before"),
+        "{:?}",
+        result.experiments[0].reason_texts()
+    );
 }
 
 #[test]

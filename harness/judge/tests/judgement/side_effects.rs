@@ -33,17 +33,22 @@ fn assert_reported(
     wrong: &str,
 ) {
     let unexpected = scenario(EXPECTS_NOTHING).expecting(EXPECTS_NOTHING).judged();
-    assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reasons);
+    assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reason_texts());
     let one = only(&unexpected);
     assert_eq!((one.change, one.side, one.expected, one.cause), (change, side, false, Some(Cause::Finding)));
-    assert_eq!(unexpected.reasons, [format!("side effect: {}", one.detail)]);
+    assert_eq!(unexpected.reason_texts(), [format!("side effect: {}", one.detail)]);
     assert_eq!(
         scenario(EXPECTS_NOTHING).expecting(&expects(wrong)).judged().verdict,
         Verdict::Fail,
         "{wrong}"
     );
     let expected = scenario(EXPECTS_NOTHING).expecting(&expects(entry)).judged();
-    assert_eq!((expected.verdict, only(&expected).expected), (Verdict::Pass, true), "{:?}", expected.reasons);
+    assert_eq!(
+        (expected.verdict, only(&expected).expected),
+        (Verdict::Pass, true),
+        "{:?}",
+        expected.reason_texts()
+    );
 }
 
 fn not_ready(lines: &str, node: &'static str) -> Scenario {
@@ -182,7 +187,7 @@ fn a_node_that_is_removed_is_no_finding() {
         Ok(Observed::Nodes(all))
     });
     let judged = scenario.expecting(EXPECTS_NOTHING).judged();
-    assert_eq!(judged.reasons, ["node w2 left during the experiment"]);
+    assert_eq!(judged.reason_texts(), ["node w2 left during the experiment"]);
     assert!(judged.spoiled() && only(&judged).expected);
 }
 
@@ -292,9 +297,9 @@ fn a_side_effect_is_kept_even_if_the_fault_had_no_effect() {
         Scenario { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
     assert_eq!((judged.verdict, judged.spoiled()), (Verdict::Inconclusive, false));
     assert!(
-        judged.reasons.iter().any(|reason| reason.starts_with("besides, side effect: node w2")),
+        judged.reason_texts().iter().any(|reason| reason.starts_with("side effect: node w2")),
         "{:?}",
-        judged.reasons
+        judged.reason_texts()
     );
 }
 
@@ -357,7 +362,7 @@ fn an_outage_that_began_while_its_sender_pod_was_down_belongs_to_the_fault() {
         scenario
             .expecting(EXPECTS_NOTHING)
             .judged()
-            .reasons
+            .reason_texts()
             .iter()
             .any(|reason| reason.contains("depends on no target"))
     };

@@ -30,19 +30,19 @@ fn requests_that_are_late_because_of_a_stall_are_discarded() {
     let judged = unanswered;
     assert_eq!(judged("1s", vec![]).verdict, Verdict::Fail);
     let aside = judged("6s", vec![stalled(29.9, 34.9)]);
-    assert_eq!(aside.verdict, Verdict::Pass, "{:?}", aside.reasons);
+    assert_eq!(aside.verdict, Verdict::Pass, "{:?}", aside.reason_texts());
     let note = aside.notes.iter().find(|note| note.contains("starved of CPU 1 times (5 s in total"));
     assert!(note.is_some_and(|note| note.contains("40 attempts")), "{:?}", aside.notes);
     // The unobserved time may hide an outage over budget.
     let unseen = judged("1s", vec![stalled(29.9, 34.9)]);
-    assert_eq!(unseen.verdict, Verdict::Inconclusive, "{:?}", unseen.reasons);
+    assert_eq!(unseen.verdict, Verdict::Inconclusive, "{:?}", unseen.reason_texts());
 }
 
 #[test]
 fn brief_stalls_do_not_explain_a_hanging_cluster() {
     let moments = (0..50).map(|n| stalled(30.0 + f64::from(n) * 0.1, 30.01 + f64::from(n) * 0.1));
     let judged = unanswered("1s", moments.collect());
-    assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reason_texts());
     assert!(!judged.notes.iter().any(|note| note.contains("starved of CPU")), "{:?}", judged.notes);
 }
 
@@ -59,7 +59,7 @@ fn a_response_delayed_only_by_a_stall_is_not_slow() {
         // All responses arrived together. The outage began no later than when the first request became slow.
         assert_eq!(judged(vec![]).verdict, Verdict::Inconclusive);
         let held = judged(vec![stall(29.99, 32.2)]);
-        assert_eq!(held.verdict, Verdict::Pass, "{:?}", held.reasons);
+        assert_eq!(held.verdict, Verdict::Pass, "{:?}", held.reason_texts());
         assert_eq!(
             judged(vec![stall(30.1, 30.3)]).verdict,
             Verdict::Inconclusive,

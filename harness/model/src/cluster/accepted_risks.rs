@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::risk::Risk;
 use crate::{
-    similar::choices,
+    similar::{choices, similar},
     state::known_issues::matches_object,
     yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
@@ -28,13 +28,19 @@ impl AcceptedRisk {
     }
 }
 
-/// Marks the risks that an entry accepts.
-pub fn accept(risks: &mut [Risk], entries: &[AcceptedRisk]) {
-    for risk in risks {
+/// Marks the risks that an entry accepts. Returns a description of each entry that matches no risk.
+pub fn accept(risks: &mut [Risk], entries: &[AcceptedRisk]) -> Vec<String> {
+    for risk in risks.iter_mut() {
         if let Some(entry) = entries.iter().find(|entry| entry.matches(risk)) {
             risk.accepted = Some(entry.reason.clone());
         }
     }
+    let describe = |AcceptedRisk { rule, object, .. }: &AcceptedRisk| {
+        let objects = risks.iter().filter(|risk| risk.rule == *rule).map(|risk| &*risk.object);
+        let advice = similar(object, objects).first().map(|known| format!("; did you mean {known:?}?"));
+        format!("rule {rule}, object {object:?}{}", advice.unwrap_or_default())
+    };
+    entries.iter().filter(|entry| !risks.iter().any(|risk| entry.matches(risk))).map(describe).collect()
 }
 
 #[derive(Deserialize)]
@@ -82,7 +88,7 @@ mod tests {
         load(
             "a.yaml",
             &format!("apiVersion: recoup/v1\nkind: AcceptedRisks\nrisks:\n  - {entry}\n"),
-            &["single-node"],
+            &["single-node", "swap"],
         )
     }
 
@@ -96,7 +102,12 @@ mod tests {
             risk("swap", "Deployment a/x"),
         ];
         accept(&mut risks, &file("{rule: single-node, object: Deployment a/*, reason: r}").unwrap());
-        assert_eq!(risks.map(|risk| risk.accepted.is_some()), [true, false, false]);
+        assert_eq!(risks.each_ref().map(|risk| risk.accepted.is_some()), [true, false, false]);
+        let mistyped = file("{rule: swap, object: deployment a/x, reason: r}").unwrap();
+        assert_eq!(
+            accept(&mut risks, &mistyped),
+            [r#"rule swap, object "deployment a/x"; did you mean "Deployment a/x"?"#]
+        );
     }
 
     #[test]

@@ -54,6 +54,8 @@ pub enum GapState {
     Broken,
     /// recoup cannot measure the function, for example for lack of RBAC permissions.
     Unmeasurable,
+    /// A read failed, so recoup does not know what the cluster offers.
+    Unread,
 }
 
 impl FunctionGap {
@@ -74,6 +76,12 @@ impl fmt::Display for FunctionGap {
             GapState::Broken => {
                 write!(f, "{} was already broken before the fault: {}", self.title(), self.why)
             }
+            GapState::Unread => write!(
+                f,
+                "recoup could not find out what to test for `{}`: {}",
+                self.function.key(),
+                self.why
+            ),
             GapState::Unmeasurable => write!(f, "recoup cannot measure {}: {}", self.title(), self.why),
         }
     }

@@ -19,6 +19,12 @@ pub struct Inspection {
     pub risks: Vec<Risk>,
     /// What recoup could not inspect, each with the reason.
     pub uninspected: Vec<String>,
+    /// The entries of `uninspected` whose read failed. The others are beyond the access that the user has granted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<String>,
+    /// The entries of `--accept-risks` that match no risk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched: Vec<String>,
     /// How long the inspection took.
     pub duration: Span,
 }

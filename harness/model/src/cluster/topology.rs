@@ -160,6 +160,9 @@ impl Fingerprint {
     pub fn size(&self) -> String {
         let of = |role, name| humanize::count(self.hosts_with_role(role).count(), name);
         let workers = of(NodeRole::Worker, "worker");
+        if self.nodes.is_empty() && self.controllers.is_empty() {
+            return "nodes not visible".to_owned();
+        }
         if self.hosts_with_role(NodeRole::ControlPlane).next().is_none() {
             return format!("{workers}, control plane nodes not visible");
         }

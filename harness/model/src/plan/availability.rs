@@ -21,6 +21,11 @@ pub(super) fn check(
     let of = format!("{at}.of");
     let name = &variant.name;
     found.reject_if(settings.of.is_empty(), &of, "needs at least one function, for example [dns]");
+    found.reject_if(
+        settings.advisory && settings.of != [ClusterFunction::Workloads],
+        format!("{at}.advisory"),
+        "requires `of: [workloads]`",
+    );
     if let Some(stream) = &settings.stream {
         let at = format!("{at}.stream");
         found.reject_if(settings.of != [ClusterFunction::Applications], &at, "requires `of: [applications]`");

@@ -130,8 +130,8 @@ pub struct Plan {
     /// The risks that the user has accepted. The record has the reason with each risk.
     #[serde(skip)]
     pub accepted_risks: Vec<AcceptedRisk>,
-    /// What the experiment omits on this cluster. The record has a note for each entry.
-    #[serde(skip)]
+    /// What the experiment omits on this cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<String>,
 }
 

@@ -10,8 +10,6 @@ use crate::{
     time::Span,
 };
 
-/// The start of a note about something that an experiment omitted.
-pub const UNTESTED_PREFIX: &str = "not tested on this cluster: ";
 /// The time that a node gets to boot, if a budget was written for a node that only resumes.
 const BOOT: Duration = Duration::from_secs(90);
 

@@ -220,7 +220,8 @@ fn can_share_nodes(plan: &Plan) -> bool {
         && (plan.tests_rejoin() || !plan.causes(affects_pods))
 }
 
-fn targets_workers(plan: &Plan) -> bool {
+/// Whether a fault of the plan disrupts a worker.
+pub fn targets_workers(plan: &Plan) -> bool {
     // A killed container does not affect its node.
     let affects_node = |step: &&Step| !step.has(|effect| *effect == Effect::ContainerEnds);
     use Target::{Worker, WorkloadNode, WorkloadZone, Zones};

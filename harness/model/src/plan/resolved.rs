@@ -14,9 +14,7 @@ use super::{
 };
 use crate::{
     cluster::{configuration::Configuration, discovery::Discovery, risk::Risk, safeguard::Safeguard},
-    faults::{ManifestFault, Step},
     probes::Stream,
-    state::known_issues,
     suite::{Assertion, Availability, Within},
     time::{Offset, Span},
 };
@@ -75,21 +73,6 @@ impl ResolvedPlan {
     /// The plan with its predictions for these settings.
     pub fn predicted(input: Plan, settings: &Configuration) -> ResolvedPlan {
         ResolvedPlan { predictions: predict(&input, settings), ..input.into() }
-    }
-
-    /// Converts a plan from a record of that format. Up to format 6, `staticPod` moved the manifest aside.
-    pub fn as_of(&self, format: u32) -> ResolvedPlan {
-        let mut plan = self.clone();
-        // The built-in known issues of format 13 have no limits, so they would hide other violations.
-        if format == 13 {
-            known_issues::refresh_builtin(&mut plan.state.known_issues);
-        }
-        for step in plan.steps.iter_mut().filter(|_| format <= 6) {
-            if let Step::StaticPod(fault) = step {
-                *step = Step::ManifestRemoved(ManifestFault(fault.clone()));
-            }
-        }
-        plan
     }
 
     /// How long to observe at most after the last undo: `observe`, or longer if a prediction or an assertion

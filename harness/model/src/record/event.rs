@@ -25,14 +25,14 @@ use crate::{
     history::HistoryEntry,
     plan::{ResolvedPlan, shard::Shard},
     result::{
-        CheckResult, Diagnostics, ExperimentResult, ExplorationResult, RemarkKind,
+        CheckResult, Diagnostics, ExperimentResult, ExplorationResult, Reason, RemarkKind, Selection, Topic,
         coverage::{Coverage, RiskResult},
     },
     time::{Offset, Span},
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 15;
+pub const FORMAT: u32 = 16;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,8 +78,14 @@ pub enum Event {
     },
     /// The run's experiments are one shard of a selection.
     Sharded { shard: Shard },
+    /// What the user asked for.
+    Selected { selection: Selection },
     /// A message about the creation or adoption of a cluster, or a line that an observed command printed.
-    ClusterProgress { message: String },
+    ClusterProgress {
+        message: String,
+        #[serde(default)]
+        about: Activity,
+    },
     /// The cluster is healthy.
     ClusterReady {
         fingerprint: Box<Fingerprint>,
@@ -95,7 +101,12 @@ pub enum Event {
     /// An experiment begins. The plan includes its streams.
     ExperimentStarted { plan: Box<ResolvedPlan> },
     /// An experiment was skipped.
-    ExperimentSkipped { id: String, hypothesis: String, reason: String },
+    ExperimentSkipped {
+        id: String,
+        hypothesis: String,
+        #[serde(alias = "reason", deserialize_with = "crate::upgrade::read_skips")]
+        reasons: Vec<Reason>,
+    },
     /// A health check of the cluster. It is healthy if there are no problems.
     Health { stage: Stage, problems: Vec<String> },
     /// etcd's member list before the first fault.
@@ -319,9 +330,30 @@ pub enum Event {
     ///
     /// Outside an experiment, the event means that an error prevented the experiment `id` from starting.
     /// Every experiment that the run does not execute is then inconclusive.
-    ExperimentAborted { id: String, reason: String },
+    ExperimentAborted {
+        id: String,
+        reason: String,
+        /// Set for causes that some commands handle specially.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        topic: Option<Topic>,
+    },
     /// The last line of a complete record.
     RunFinished { interrupted: bool },
+}
+
+/// What a progress message is about, which decides whether a command prints it without `--verbose`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Activity {
+    /// A routine step before an experiment.
+    Preparation,
+    /// A wait or a surprise in an experiment's setup.
+    Setup,
+    /// A wait for the user's application.
+    Application,
+    /// Anything else, such as the creation of a cluster.
+    #[default]
+    Other,
 }
 
 /// The time from the creation of a Service until it first responded to a node.

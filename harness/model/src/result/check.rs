@@ -11,9 +11,6 @@ use super::{
 };
 use crate::time::Span;
 
-/// The phrase in a reason which indicates that the application was unhealthy before a trial started.
-pub const BEFORE_ANY_FAULT: &str = "before any fault";
-
 /// The result of `recoup check` for one application. The trials are the experiments of the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -26,6 +23,9 @@ pub struct CheckResult {
     pub learned: Vec<String>,
     /// The duration of the check.
     pub took: Span,
+    /// Whether `--only` selected some of the trials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub narrowed: bool,
     /// Why the check could not start or continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
@@ -187,7 +187,7 @@ impl CheckResult {
                 experiments.iter().rfind(|run| run.id == trial.id).filter(|run| run.verdict == Verdict::Fail)
             {
                 trial.outcome = TrialOutcome::Undecided;
-                trial.detail = format!("the trial's experiment failed: {}", failed.reasons.join("; "));
+                trial.detail = format!("the trial's experiment failed: {}", failed.explanation());
             }
         }
     }
@@ -218,6 +218,7 @@ impl CheckResult {
     pub fn merge(&mut self, other: CheckResult) {
         self.took = self.took.max(other.took);
         self.problem = self.problem.take().or(other.problem);
+        self.narrowed |= other.narrowed;
         self.next = self.next.take().or(other.next);
         merge_findings(&mut self.findings, other.findings);
         for (known, mut more) in [

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Cause, Measure, Reason, ReasonKind, Topic, Verdict};
 use crate::{
+    cluster::function::ClusterFunction,
     plan::predict::Prediction,
     suite::{Milestone, Side, Within},
     time::{Offset, Span},
@@ -13,6 +14,7 @@ use crate::{
 /// The result of a milestone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
 pub struct MilestoneResult {
     /// The milestone.
     pub milestone: Milestone,
@@ -33,6 +35,18 @@ pub struct MilestoneResult {
 }
 
 impl MilestoneResult {
+    /// A result without a prediction and a cause.
+    #[doc(hidden)]
+    pub fn new(
+        milestone: Milestone,
+        from: Offset,
+        measure: Measure,
+        verdict: Verdict,
+        detail: String,
+    ) -> MilestoneResult {
+        MilestoneResult { milestone, from, prediction: None, measure, verdict, cause: None, detail }
+    }
+
     /// The topic that identifies this milestone in reasons.
     pub fn topic(&self) -> Topic {
         ReasonKind::Milestone.of(&self.milestone.name)
@@ -57,9 +71,13 @@ impl MilestoneResult {
 /// The result of an assertion or an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
 pub struct AssertionResult {
     /// The name, for example `gap api/write/lb/reused`.
     pub name: String,
+    /// The type of the assertion, and its subject.
+    #[serde(default)]
+    pub topic: Topic,
     /// The verdict.
     pub verdict: Verdict,
     /// The cause of a verdict other than Pass. Absent in older results.
@@ -69,17 +87,40 @@ pub struct AssertionResult {
     pub detail: String,
     /// The measurement that decided the verdict, if there is one.
     pub measure: Option<Measure>,
+    /// The typical error of a function that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 impl AssertionResult {
-    /// The topic, parsed from `name`.
+    /// A result without a cause and an error.
+    #[doc(hidden)]
+    pub fn new(topic: Topic, verdict: Verdict, detail: String, measure: Option<Measure>) -> AssertionResult {
+        AssertionResult { name: topic.to_string(), topic, verdict, cause: None, detail, measure, error: None }
+    }
+
+    /// A copy of `topic`.
     pub fn topic(&self) -> Topic {
-        Topic::named(&self.name)
+        self.topic.clone()
+    }
+
+    /// The function of an `available` or `recovers` assertion.
+    pub fn function(&self) -> Option<ClusterFunction> {
+        let is_function: bool = matches!(self.kind(), ReasonKind::Available | ReasonKind::Recovers);
+        ClusterFunction::from_key(self.topic.subject.split('/').next()?).filter(|_| is_function)
+    }
+
+    /// The measured time; zero if there is none.
+    pub fn duration(&self) -> Span {
+        match self.measure {
+            Some(Measure::Measured { value, .. }) => value,
+            _ => Span::default(),
+        }
     }
 
     /// The type of assertion or invariant.
     pub fn kind(&self) -> ReasonKind {
-        self.topic().kind
+        self.topic.kind
     }
 
     /// The result as a reason for the experiment's verdict.

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AppVerdicts, ApplicationResult, AssertionResult, Cause, Debrief, Diagnostics, HostCpuUsage, LoadResult,
-    MetricMove, MilestoneResult, Party, Reason, ReasonCode, ReasonKind, RequestRow, ServiceGrowth,
-    SideEffect, StateResult, StreamResult, Topic, Verdict, WindowSpan, former_reasons,
+    MetricMove, MilestoneResult, Party, Reason, ReasonKind, RequestRow, ServiceGrowth, SideEffect,
+    StateResult, StreamResult, Topic, Verdict, WindowSpan, stored_reasons,
 };
 use crate::{
     cluster::function::ClusterFunction,
@@ -80,6 +80,7 @@ pub struct SuggestedFix {
 /// The result of an experiment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
 pub struct ExperimentResult {
     /// The experiment's id.
     pub id: String,
@@ -102,14 +103,12 @@ pub struct ExperimentResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdicts: Option<AppVerdicts>,
     /// The reasons for the verdict. Empty if the experiment passed.
-    pub reasons: Vec<String>,
-    /// A reason code for each entry of `reasons`, in the same order. Absent in older results.
+    #[serde(flatten, with = "stored_reasons")]
+    #[schemars(with = "stored_reasons::StoredReasons")]
+    pub reasons: Vec<Reason>,
+    /// What the experiment omitted on this cluster, for example the reboot of a node that recoup can only isolate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub grounds: Vec<ReasonCode>,
-    /// The reasons that the cluster itself caused. recoup does not retry an inconclusive experiment that has
-    /// such a reason.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub findings: Vec<String>,
+    pub untested: Vec<String>,
     /// Whether the experiment ran on the simulation, which proves nothing about a real cluster.
     pub simulated: bool,
     /// The start of the baseline.
@@ -184,6 +183,11 @@ pub struct ExperimentResult {
 }
 
 impl ExperimentResult {
+    /// A result that has only an ID and a verdict.
+    pub fn new(id: impl Into<String>, verdict: Verdict) -> ExperimentResult {
+        ExperimentResult { id: id.into(), verdict, ..ExperimentResult::default() }
+    }
+
     /// Whether the experiment stopped before anything was injected or judged, because it was skipped or its
     /// setup failed.
     pub fn never_began(&self) -> bool {
@@ -195,28 +199,38 @@ impl ExperimentResult {
 
     /// Whether the experiment is inconclusive only because a fault had no effect.
     pub fn has_missed(&self) -> bool {
-        !self.grounds.is_empty()
-            && self.grounds.iter().all(|ground| ground.topic.kind == ReasonKind::NoEffect)
+        !self.reasons.is_empty() && self.reasons.iter().all(|reason| reason.kind() == ReasonKind::NoEffect)
+    }
+
+    /// Whether the experiment has a reason of this type.
+    pub fn has_reason(&self, kind: ReasonKind) -> bool {
+        self.reasons.iter().any(|reason| reason.kind() == kind)
+    }
+
+    /// Whether no reason invalidates the experiment's measurements.
+    pub fn is_valid(&self) -> bool {
+        !self.reasons.iter().any(|reason| reason.kind().is_doubt())
+    }
+
+    /// The text of each reason.
+    pub fn reason_texts(&self) -> Vec<String> {
+        self.reasons.iter().map(Reason::to_string).collect()
+    }
+
+    /// All reasons in one line.
+    pub fn explanation(&self) -> String {
+        Reason::join(&self.reasons)
+    }
+
+    /// The reasons that the cluster itself caused.
+    pub fn findings(&self) -> impl Iterator<Item = &Reason> {
+        self.reasons.iter().filter(|reason| reason.ground.cause == Some(Cause::Finding))
     }
 
     /// How long a write to the API took before the fault: the median over the streams that write.
     pub fn write_time(&self) -> Option<Span> {
         let writing = self.streams.iter().filter(|stream| stream.name.starts_with("api/write/"));
         median(writing.filter_map(|stream| stream.p50))
-    }
-
-    /// The reasons with their reason codes. For results from older versions, the codes are inferred from the
-    /// text.
-    pub fn typed_reasons(&self) -> Vec<Reason> {
-        if self.grounds.len() == self.reasons.len() {
-            let pairs = self.grounds.iter().cloned().zip(self.reasons.iter().cloned());
-            return pairs.map(|(ground, text)| Reason { ground, text }).collect();
-        }
-        let conditions: Vec<Reason> = self.conditions().collect();
-        let read = |text: &String| {
-            former_reasons::read(text, self.verdict, self.findings.contains(text), &conditions)
-        };
-        self.reasons.iter().map(read).collect()
     }
 
     /// The violations of rules about the state of objects, including known issues.
@@ -231,7 +245,7 @@ impl ExperimentResult {
             .assertions
             .iter()
             .filter(|assertion| assertion.verdict == Verdict::Fail && assertion.kind() == kind);
-        failed.filter_map(|assertion| ClusterFunction::from_key(&assertion.topic().subject)).collect()
+        failed.filter_map(|assertion| ClusterFunction::from_key(&assertion.topic.subject)).collect()
     }
 
     /// The likely causes of a failure: the matching risks, and the components that were down or stuck.
@@ -245,25 +259,23 @@ impl ExperimentResult {
 
     /// The topics that failed. Two experiments failed in the same way if they share a topic.
     pub fn failures(&self) -> BTreeSet<Topic> {
-        let grounds = self.typed_reasons().into_iter().map(|reason| reason.ground);
-        grounds.filter(|one| one.verdict == Verdict::Fail).map(|one| one.topic).collect()
+        let failed = self.reasons.iter().filter(|reason| reason.ground.verdict == Verdict::Fail);
+        failed.map(|reason| reason.ground.topic.clone()).collect()
     }
 
-    /// Replaces the reasons, and recomputes the verdict and the findings from them.
+    /// Replaces the reasons, and recomputes the verdict from them.
     #[doc(hidden)]
     pub fn conclude(&mut self, reasons: impl IntoIterator<Item = Reason>) {
-        (self.reasons, self.grounds, self.findings) = Default::default();
+        self.reasons.clear();
         self.verdict = Verdict::Pass;
         reasons.into_iter().for_each(|reason| self.add(reason));
     }
 
     /// Adds a reason, which may make the verdict worse.
     #[doc(hidden)]
-    pub fn add(&mut self, Reason { ground, text }: Reason) {
-        self.verdict = self.verdict.max(ground.verdict);
-        self.findings.extend((ground.cause == Some(Cause::Finding)).then(|| text.clone()));
-        self.reasons.push(text);
-        self.grounds.push(ground);
+    pub fn add(&mut self, reason: Reason) {
+        self.verdict = self.verdict.max(reason.ground.verdict);
+        self.reasons.push(reason);
     }
 
     /// The result of an experiment that did not run.
@@ -277,7 +289,7 @@ impl ExperimentResult {
     /// The worst verdict of the reasons that concern a party.
     #[doc(hidden)]
     pub fn verdict_on(&self, party: Party) -> Verdict {
-        let verdicts = self.grounds.iter().map(|one| match one.topic.kind {
+        let verdicts = self.reasons.iter().map(|reason| &reason.ground).map(|one| match one.topic.kind {
             _ if one.concerns(party) => one.verdict,
             // The rest of the procedure was skipped, so the application was not fully tested.
             ReasonKind::Procedure => Verdict::Inconclusive,
@@ -287,7 +299,7 @@ impl ExperimentResult {
     }
 
     /// The result of every condition that affects the verdict, including conditions that held.
-    pub(super) fn conditions(&self) -> impl Iterator<Item = Reason> {
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = Reason> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());
         let application = self.application.iter().map(|one| &one.whole);
         let checked = self.assertions.iter().chain(&self.invariants).chain(application);

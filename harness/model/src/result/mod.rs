@@ -1,6 +1,7 @@
-//! The data types of `results.json`. The modules `judge` and `trials` compute them.
+//! The data types of `results.json`. The judge computes them.
 
 mod application;
+pub mod availability;
 mod check;
 mod conditions;
 pub mod coverage;
@@ -8,8 +9,6 @@ mod debrief;
 mod diagnostics;
 mod experiment;
 mod exploration;
-pub mod former_keys;
-pub mod former_reasons;
 mod host;
 mod load;
 mod metric;
@@ -21,11 +20,13 @@ mod run;
 mod search;
 mod services;
 mod state;
+mod stored_reasons;
 mod stream;
+mod untested;
 mod verdict;
 
 pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult};
-pub use check::{BEFORE_ANY_FAULT, CheckResult, Finding, NextStep, Severity, WritePair};
+pub use check::{CheckResult, Finding, NextStep, Severity, WritePair};
 pub use conditions::{AssertionResult, Change, MilestoneResult, SIDE_EFFECT, SideEffect};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt, FailingComponent};
@@ -34,6 +35,7 @@ pub use exploration::{ControlRun, ExplorationFinding, ExplorationResult};
 pub use host::HostCpuUsage;
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
 pub use metric::{MetricMove, Statistic};
+pub(crate) use reason::KEYS;
 pub use reason::{Party, Reason, ReasonCode, ReasonKind, Topic};
 pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percentile, Repetition, Verdicts};
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
@@ -45,4 +47,5 @@ pub use state::{
     VIOLATING_STATE, Violation,
 };
 pub use stream::{Outage, StreamResult, WindowResult, WindowSpan};
+pub use untested::{Selection, Untested, UntestedKind};
 pub use verdict::{Cause, Measure, Verdict};

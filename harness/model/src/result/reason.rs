@@ -9,9 +9,12 @@ use super::verdict::{Cause, Verdict};
 
 /// The type of a reason or a condition. For an assertion, the type is the assertion's key, such as `gap`, and
 /// the subject is its streams or its Lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "documented on `Assertion` and `Change`")]
+#[non_exhaustive]
 pub enum ReasonKind {
     Gap,
     Fails,
@@ -97,6 +100,7 @@ pub enum ReasonKind {
     /// The run did not reach the experiment.
     NotRun,
     /// A reason of unknown type, written by an older version.
+    #[default]
     Other,
     /// A rule about the state of objects. The subject is the name of the rule.
     State,
@@ -106,6 +110,10 @@ pub enum ReasonKind {
     Recovers,
     /// The control plane would not survive the fault, so recoup did not inject it.
     Quorum,
+    /// The experiment was skipped, because the user has not allowed what it does to the cluster.
+    Consent,
+    /// The experiment was skipped, because the cluster does not have what it disrupts, such as a worker.
+    Inapplicable,
 }
 
 impl ReasonKind {
@@ -118,6 +126,11 @@ impl ReasonKind {
         )
     }
 
+    /// A reason of this type for skipping an experiment.
+    pub fn skip(self, text: impl Into<String>) -> Reason {
+        self.of("").reason(Verdict::Skipped, None, text)
+    }
+
     /// Creates a topic of this type. `subject` may be empty.
     pub fn of(self, subject: impl Into<String>) -> Topic {
         Topic { kind: self, subject: subject.into() }
@@ -125,7 +138,7 @@ impl ReasonKind {
 }
 
 /// The `name` of an assertion or an invariant in `results.json` is one of these keys, followed by its subject.
-const KEYS: &[(ReasonKind, &str)] = &[
+pub(crate) const KEYS: &[(ReasonKind, &str)] = &[
     (ReasonKind::Gap, "gap"),
     (ReasonKind::Fails, "fails"),
     (ReasonKind::Succeeds, "succeeds"),
@@ -168,7 +181,7 @@ const KEYS: &[(ReasonKind, &str)] = &[
 
 /// Identifies what a reason is about, without measured values. Two failures are the same if their topics are
 /// equal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Topic {
     /// The type of the reason.
@@ -179,13 +192,14 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// Parses the name of an assertion or an invariant, as `Display` writes it.
-    pub(super) fn named(name: &str) -> Topic {
-        let known = KEYS.iter().find_map(|(kind, key)| match name.strip_prefix(key)? {
-            "" => Some(kind.of("")),
-            rest => Some(kind.of(rest.strip_prefix(' ')?)),
-        });
-        known.unwrap_or_else(|| ReasonKind::Other.of(name))
+    /// The topic of an experiment that recoup stopped, because the application was broken before the first fault.
+    pub fn broken_application() -> Topic {
+        ReasonKind::Aborted.of("application")
+    }
+
+    /// The topic of an experiment that recoup stopped, because one of the user's streams did not work.
+    pub fn broken_stream(name: &str) -> Topic {
+        ReasonKind::Aborted.of(format!("stream {name}"))
     }
 
     /// A reason with this topic.
@@ -247,7 +261,9 @@ impl ReasonCode {
 }
 
 /// A reason for a verdict.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Reason {
     /// The reason code. Decisions use the code, never the text.
     pub ground: ReasonCode,
@@ -255,7 +271,18 @@ pub struct Reason {
     pub text: String,
 }
 
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
 impl Reason {
+    /// The texts of several reasons in one line.
+    pub fn join(reasons: &[Reason]) -> String {
+        Vec::from_iter(reasons.iter().map(|reason| &*reason.text)).join("; ")
+    }
+
     /// The type of the reason.
     pub fn kind(&self) -> ReasonKind {
         self.ground.topic.kind
@@ -270,18 +297,5 @@ impl Reason {
     pub fn against(mut self, party: Option<Party>) -> Reason {
         self.ground.party = party;
         self
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_name_is_read_as_it_was_written() {
-        for topic in KEYS.iter().flat_map(|(kind, _)| ["", "a/* b"].map(|subject| kind.of(subject))) {
-            assert_eq!(Topic::named(&topic.to_string()), topic);
-        }
-        assert_eq!(Topic::named("gaps a").kind, ReasonKind::Other);
     }
 }

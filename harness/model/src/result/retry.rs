@@ -15,19 +15,19 @@ impl ExperimentResult {
     /// Whether the result is invalid because of recoup or its host, and has no finding that a retry would
     /// hide.
     pub fn spoiled(&self) -> bool {
-        self.verdict == Verdict::Inconclusive && self.findings.is_empty()
+        self.verdict == Verdict::Inconclusive && self.findings().next().is_none()
     }
 
     /// Whether the experiment is inconclusive because its host was busy or too small.
     #[doc(hidden)]
     pub fn blames_host(&self) -> bool {
-        self.grounds.first().is_some_and(|ground| ground.topic.kind == super::ReasonKind::BusyMachine)
+        self.reasons.first().is_some_and(|reason| reason.kind() == super::ReasonKind::BusyMachine)
     }
 
     /// The reasons that the cluster or the application caused.
     #[doc(hidden)]
     pub fn standing_failures(&self) -> Vec<Reason> {
-        self.typed_reasons().into_iter().filter(stands).collect()
+        self.reasons.iter().filter(|reason| stands(reason)).cloned().collect()
     }
 
     /// All findings, even if the result is invalid, so that a retry cannot hide them.

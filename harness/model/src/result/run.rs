@@ -4,10 +4,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CheckResult, ExperimentResult, ExplorationResult, Repetition, Verdict,
+    CheckResult, ExperimentResult, ExplorationResult, Repetition, Selection, Untested, Verdict,
+    availability::Availability,
     coverage::{Coverage, RiskResult},
 };
 use crate::{
+    acceptance::Answered,
     cluster::{configuration::Certificate, risk::Inspection, topology::Fingerprint},
     plan::shard::Shard,
 };
@@ -18,6 +20,21 @@ use crate::{
 pub struct RunResult {
     /// The format of the record ([`crate::record::event::FORMAT`]).
     pub format: u32,
+    /// The verdict, which decides the exit code. It is `skipped` if no experiment ran.
+    #[serde(default)]
+    pub verdict: Verdict,
+    /// What the user asked for. Absent if the run was to test whatever the cluster allows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selection: Option<Selection>,
+    /// What the run did not test, and why.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<Untested>,
+    /// Whether each cluster is highly available, if experiments took its nodes away and tested their return.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub availability: Vec<Availability>,
+    /// The result of each question of an acceptance file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub answers: Vec<Answered>,
     /// The name of the run.
     pub run: String,
     /// The version of recoup.
@@ -39,14 +56,14 @@ pub struct RunResult {
     /// The risks in the configuration of each cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inspections: Vec<Inspection>,
-    /// Whether the experiments have confirmed each of these risks. Absent in results before recoup 0.7.
+    /// Whether the experiments have confirmed each of these risks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<RiskResult>,
     /// The functions that experiments did not test, and the workloads that they interrupted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<Coverage>,
     /// The experiments, in order.
-    #[serde(deserialize_with = "super::former_keys::read")]
+    #[serde(deserialize_with = "crate::upgrade::read_experiments")]
     pub experiments: Vec<ExperimentResult>,
     /// Statistics of experiments with more than one repetition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -76,10 +93,10 @@ pub struct Overhead {
 
 impl RunResult {
     /// The verdict of `check` or `exploration` if present, and otherwise the worst verdict of the
-    /// experiments.
+    /// experiments. The judge derives [`RunResult::verdict`] from it.
     ///
     /// Returns Skipped if no experiment ran, and Inconclusive instead of Pass if the run is incomplete.
-    pub fn verdict(&self) -> Verdict {
+    pub fn worst_verdict(&self) -> Verdict {
         let ran = self.experiments.iter().map(|e| e.verdict).filter(|v| *v != Verdict::Skipped);
         let explored = self.exploration.as_ref().map(ExplorationResult::verdict);
         match self

@@ -18,6 +18,9 @@ pub struct Availability {
     /// (default false). Otherwise, such an experiment cannot pass.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+    /// If `true`, an outage is only reported, unless the run has `--strict` (default false). Requires `of: [workloads]`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub advisory: bool,
     /// One of your own streams, which is tested instead of the echo pods. Requires `of: [applications]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<String>,

@@ -1,7 +1,7 @@
 //! Merges runs, such as the parts of a suite that ran in separate processes or on several hosts.
 
 use super::repetition::repetitions;
-use crate::result::{Overhead, RunResult};
+use crate::result::{Overhead, RunResult, Selection};
 
 /// Adds the experiments that a parallel worker (`--jobs`) ran on another cluster. `folder` is the worker's
 /// directory, relative to the run's directory.
@@ -18,7 +18,7 @@ pub fn add_worker_results(run: &mut RunResult, job: RunResult, folder: &str) {
 }
 
 /// The merged results, in order; none without runs. The repetitions of each experiment are renumbered
-/// consecutively.
+/// consecutively. The judge must then conclude the result again.
 pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
     let number = runs.len();
     let mut runs = runs.into_iter();
@@ -43,6 +43,16 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
         let new: Vec<_> = new.collect();
         merged.clusters.extend(new);
         merged.add_certificates(&run.certificates);
+        if let Some(selection) = run.selection {
+            let all: &mut Selection = merged.selection.get_or_insert_default();
+            all.names.extend(selection.names);
+            // The questions of one run must not hide the failures of another.
+            if all.questions != selection.questions {
+                all.questions.clear();
+            }
+        } else if let Some(all) = &mut merged.selection {
+            all.questions.clear();
+        }
         merged.inspections.extend(run.inspections);
         run.risks.into_iter().for_each(|risk| risk.add_to(&mut merged.risks));
         merged.coverage.extend(run.coverage);

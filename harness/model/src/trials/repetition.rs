@@ -54,7 +54,7 @@ pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
 /// too close to its budget. It is invalid if a reason affects the entire experiment, or if CPU contention may
 /// have delayed the cluster.
 pub fn counts(experiment: &ExperimentResult) -> bool {
-    let reasons = experiment.typed_reasons();
+    let reasons = &experiment.reasons;
     match experiment.verdict {
         Verdict::Pass => true,
         Verdict::Fail => !reasons.iter().any(|reason| reason.kind().is_doubt()),

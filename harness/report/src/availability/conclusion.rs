@@ -1,208 +1,130 @@
-//! Says whether a cluster is highly available.
+//! Words the verdict on a cluster's availability.
 
 use recoup_model::{
-    cluster::{discovery::GapState, function::ClusterFunction, topology::NodeRole},
+    cluster::{discovery::GapState, function::ClusterFunction},
     humanize,
-    result::{ReasonKind, Verdict, coverage::RiskStatus},
+    result::availability::{Availability, AvailabilityFailure, AvailabilityVerdict, LossType, Missing},
 };
 
-use super::{
-    row::{Loss, Row},
-    table::{Table, short_name},
-};
+use super::names;
 use crate::text::sentence;
 
-/// The number of functions that a clause names.
-const NAMED: usize = 4;
+const SOUND: &str = "no function depends on a single tested node, and every node came back";
 
-/// Lists a few functions, beginning with those that do not depend on the others.
-pub(super) fn name_functions(functions: &[ClusterFunction]) -> String {
-    let mut ordered: Vec<ClusterFunction> = functions.to_vec();
-    ordered.sort_by_key(|function| functions.iter().any(|cause| function.depends_on(*cause)));
-    let mut names: Vec<String> = ordered.iter().map(ToString::to_string).collect();
-    if names.len() > NAMED {
-        let others: usize = names.drain(NAMED - 1..).count();
-        names.push(format!("{others} other functions"));
+pub(crate) fn conclusion(found: &Availability) -> String {
+    let (others, failures): (Vec<_>, Vec<_>) =
+        found.failures.iter().partition(|failure| matches!(failure, AvailabilityFailure::Experiment { .. }));
+    let [others, failures] = [others, failures].map(|failures| {
+        Vec::from_iter(failures.into_iter().map(|failure| describe(found, failure))).join("; ")
+    });
+    let missing: String =
+        humanize::list(found.missing.iter().map(|missing| describe_missing(found, missing)));
+    let accepted: String = match found.accepted.len() {
+        0 => String::new(),
+        number => format!("apart from {}, ", humanize::count(number, "accepted outage")),
+    };
+    let reboots: &str = if found.isolated { " Reboots were not tested." } else { "" };
+    let broken: String = already_broken(found);
+    let sound = format!("{accepted}{SOUND}.{reboots}{broken}");
+    let open: String = match found.verdict {
+        AvailabilityVerdict::HighlyAvailable => return format!("Highly available: {sound}"),
+        AvailabilityVerdict::PartlyTested => {
+            return format!("Partly tested: {sound} The selected experiments do not cover {missing}.");
+        }
+        AvailabilityVerdict::NotHighlyAvailable if others.is_empty() => {
+            return format!("Not highly available: {failures}.");
+        }
+        AvailabilityVerdict::NotHighlyAvailable => {
+            return format!("Not highly available: {failures}. In addition, {others}.");
+        }
+        AvailabilityVerdict::NotConfirmed if !others.is_empty() => {
+            format!("no function failed, but {others}.")
+        }
+        AvailabilityVerdict::NotConfirmed if !missing.is_empty() => {
+            let host: &str = if found.busy_host { "the host was busy or too small, and " } else { "" };
+            format!("{host}there is no complete result for {missing}.{broken}")
+        }
+        AvailabilityVerdict::NotConfirmed => format!("{}. Otherwise, {sound}", why_open(found)),
+    };
+    format!("High availability is not confirmed: {open}")
+}
+
+/// Why a cluster whose nodes have all passed is not called highly available.
+fn why_open(found: &Availability) -> String {
+    match (found.failed_experiments, found.untested_risks) {
+        (failed @ 1.., _) => format!("{} failed", humanize::count(failed, "other experiment")),
+        (_, 1) => "1 risk of an outage was not tested".to_owned(),
+        (_, risks @ 2..) => format!("{risks} risks of an outage were not tested"),
+        _ if found.partly_inspected => "recoup could not read all of the configuration".to_owned(),
+        _ => "a selected experiment did not run".to_owned(),
     }
-    humanize::list(names)
+}
+
+fn already_broken(found: &Availability) -> String {
+    match Vec::from_iter(found.gaps.iter().filter(|gap| gap.state == GapState::Broken))[..] {
+        [] => String::new(),
+        [gap] => {
+            format!(" {}", sentence(&format!("{} was already broken before the first fault", gap.title())))
+        }
+        ref gaps => format!(
+            " {} were already broken before the first fault.",
+            humanize::count(gaps.len(), "function")
+        ),
+    }
+}
+
+fn describe_missing(found: &Availability, missing: &Missing) -> String {
+    match missing {
+        Missing::Node { node } => names::nodes(found, std::slice::from_ref(node)),
+        Missing::Row { row } if found.rows[*row].loss.r#type == LossType::PowerCut => {
+            "the power cut".to_owned()
+        }
+        Missing::Row { row } if found.verdict == AvailabilityVerdict::PartlyTested => {
+            format!("all functions without {}", names::label(found, &found.rows[*row].loss))
+        }
+        Missing::Row { row } => names::label(found, &found.rows[*row].loss),
+        Missing::ControlPlane => "the control plane".to_owned(),
+        Missing::Worker => "a worker".to_owned(),
+    }
 }
 
 /// Says something about some functions, with the verb in the singular or the plural.
-fn clause(mut functions: Vec<ClusterFunction>, verb: [&str; 2], rest: &str) -> Option<String> {
+fn clause(functions: &[ClusterFunction], verb: [&str; 2], rest: &str) -> String {
     // Every other function may be a consequence.
-    if functions.contains(&ClusterFunction::Api) {
-        functions.truncate(1);
-    }
-    let verb: &str = verb[usize::from(functions.len() > 1)];
-    (!functions.is_empty()).then(|| format!("{} {verb} {rest}", name_functions(&functions)))
+    let functions: &[ClusterFunction] =
+        if functions.contains(&ClusterFunction::Api) { &[ClusterFunction::Api] } else { functions };
+    format!("{} {} {rest}", names::functions(functions), verb[usize::from(functions.len() > 1)])
 }
 
-/// The clauses about the functions that failed in a row. Those in `known` are named elsewhere.
-fn failures(row: &Row<'_>, known: &[ClusterFunction]) -> Vec<String> {
-    let Row { lost, rebooted, .. } = row;
-    let [mut during, mut after] = [ReasonKind::Available, ReasonKind::Recovers].map(|kind| row.failed(kind));
-    during.retain(|function| !known.contains(function) && !known.contains(&ClusterFunction::Api));
-    let clauses: Vec<Option<String>> = match row.loss {
-        Loss::PowerCut => {
-            let is_emptied: bool = after
-                .pop_if(|function| *function == ClusterFunction::Rejoin && row.has_lost_data())
-                .is_some();
-            vec![
-                is_emptied.then(|| "an etcd member loses its data in a power cut".to_owned()),
-                clause(after, ["does", "do"], "not recover from a power cut"),
-            ]
-        }
-        Loss::Overlap => {
-            after.retain(|function| !during.contains(function));
-            vec![
-                clause(during, ["fails", "fail"], &format!("if {rebooted} reboots while {lost} is off")),
-                clause(after, ["does", "do"], &format!("not recover when {rebooted} and {lost} return")),
-            ]
-        }
-        Loss::Nodes => {
-            let stays_away: bool = after.pop_if(|function| *function == ClusterFunction::Rejoin).is_some();
-            let what: &str = if row.has_lost_data() {
-                "loses etcd's data in a reboot"
-            } else {
-                "does not rejoin the cluster"
-            };
-            vec![
-                clause(during, ["depends", "depend"], &format!("on {lost}")),
-                stays_away.then(|| format!("{lost} {what}")),
-                clause(after, ["does", "do"], &format!("not recover when {lost} returns")),
-            ]
-        }
+fn describe(found: &Availability, failure: &AvailabilityFailure) -> String {
+    let loss = |row: &usize| {
+        let loss = &found.rows[*row].loss;
+        (loss.r#type, names::nodes(found, &loss.nodes), names::nodes(found, &loss.rebooted))
     };
-    clauses.into_iter().flatten().collect()
-}
-
-/// Describes an experiment that failed although all its functions worked, for example because of a side effect.
-fn other_failure(row: &Row<'_>) -> Option<String> {
-    let result = row.results.iter().find(|result| result.verdict == Verdict::Fail)?;
-    let reason = result.typed_reasons().into_iter().find(|reason| reason.ground.verdict == Verdict::Fail)?;
-    let what: &str = reason.text.split("; ").next()?;
-    failures(row, &[]).is_empty().then(|| format!("{} failed ({what})", result.id))
-}
-
-impl Table<'_> {
-    fn row_without(&self, node: &String) -> Option<&Row<'_>> {
-        self.rows.iter().find(|row| row.loss == Loss::Nodes && row.nodes.contains(node))
-    }
-
-    /// The functions that fail whichever control plane node is lost.
-    pub fn fragile(&self) -> Vec<ClusterFunction> {
-        let planes = self.cluster.hosts_with_role(NodeRole::ControlPlane);
-        let failed: Vec<Vec<ClusterFunction>> = planes
-            .map(|node| {
-                self.row_without(&node.name).map(|row| row.failed(ReasonKind::Available)).unwrap_or_default()
-            })
-            .collect();
-        ClusterFunction::all()
-            .filter(|function| failed.len() > 1 && failed.iter().all(|row| row.contains(function)))
-            .collect()
-    }
-
-    /// Whether the row is that of a control plane node.
-    pub fn is_plane(&self, row: &Row<'_>) -> bool {
-        row.loss == Loss::Nodes
-            && self.cluster.hosts_with_role(NodeRole::ControlPlane).any(|node| row.nodes.contains(&node.name))
-    }
-
-    fn failures(&self) -> Vec<String> {
-        let fragile: Vec<ClusterFunction> = self.fragile();
-        let mut all: Vec<String> = self.quorum_losses.iter().map(ToString::to_string).collect();
-        all.extend(clause(fragile.clone(), ["fails", "fail"], "whichever control plane node is lost"));
-        for row in &self.rows {
-            let known: Vec<ClusterFunction> = match row.loss {
-                Loss::Nodes if self.is_plane(row) => fragile.clone(),
-                Loss::Overlap => {
-                    let alone = row.nodes.iter().filter_map(|node| self.row_without(node));
-                    alone.flat_map(|row| row.failed(ReasonKind::Available)).collect()
-                }
-                _ => Vec::new(),
-            };
-            all.extend(failures(row, &known));
+    match failure {
+        AvailabilityFailure::QuorumLoss { reason } => reason.clone(),
+        AvailabilityFailure::AnyControlPlaneNode { functions } => {
+            clause(functions, ["fails", "fail"], "whichever control plane node is lost")
         }
-        all
-    }
-
-    /// What has no passed row. That must exist for every control plane node, and for one worker.
-    fn open(&self) -> Vec<String> {
-        let planes = self.cluster.hosts_with_role(NodeRole::ControlPlane);
-        let untested = planes.filter(|node| self.row_without(&node.name).is_none());
-        let mut open: Vec<String> =
-            untested.map(|node| short_name(self.cluster, &node.name).to_owned()).collect();
-        let incomplete = self.rows.iter().filter(|row| !row.has_passed());
-        open.extend(
-            incomplete
-                .map(|row| if row.loss == Loss::PowerCut { "the power cut".to_owned() } else { row.label() }),
-        );
-        if self.cluster.hosts_with_role(NodeRole::ControlPlane).next().is_none() {
-            open.push("the control plane".to_owned());
-        }
-        // The overlap and the power cut are optional, because other people's clusters need consent for them.
-        let workers: Vec<&String> = self.cluster.with_role(NodeRole::Worker).map(|node| &node.name).collect();
-        if !workers.is_empty() && workers.iter().all(|worker| self.row_without(worker).is_none()) {
-            open.push("a worker".to_owned());
-        }
-        open
-    }
-
-    /// Says whether the cluster is highly available.
-    pub fn conclusion(&self) -> String {
-        let others: String = Vec::from_iter(self.rows.iter().filter_map(other_failure)).join("; ");
-        match (self.failures().join("; ").as_str(), others.as_str()) {
-            ("", "") => {}
-            ("", _) => {
-                return format!("High availability is not confirmed: no function failed, but {others}.");
+        AvailabilityFailure::DuringLoss { row, functions } => match loss(row) {
+            (LossType::Overlap, lost, rebooted) => {
+                clause(functions, ["fails", "fail"], &format!("if {rebooted} reboots while {lost} is off"))
             }
-            (failures, "") => return format!("Not highly available: {failures}."),
-            (failures, _) => return format!("Not highly available: {failures}. In addition, {others}."),
+            (_, lost, _) => clause(functions, ["depends", "depend"], &format!("on {lost}")),
+        },
+        AvailabilityFailure::NoRejoin { row } => format!("{} does not rejoin the cluster", loss(row).1),
+        AvailabilityFailure::DataLoss { row } => match loss(row) {
+            (LossType::PowerCut, ..) => "an etcd member loses its data in a power cut".to_owned(),
+            (_, lost, _) => format!("{lost} loses etcd's data in a reboot"),
+        },
+        AvailabilityFailure::AfterReturn { row, functions } => {
+            let event: String = match loss(row) {
+                (LossType::PowerCut, ..) => "from a power cut".to_owned(),
+                (LossType::Overlap, lost, rebooted) => format!("when {rebooted} and {lost} return"),
+                (LossType::Nodes, lost, _) => format!("when {lost} returns"),
+            };
+            clause(functions, ["does", "do"], &format!("not recover {event}"))
         }
-        let broken: String = match &self.gaps(GapState::Broken)[..] {
-            [] => String::new(),
-            [gap] => format!(
-                " {}",
-                sentence(&format!("{} was already broken before the first fault", gap.title()))
-            ),
-            gaps => format!(
-                " {} were already broken before the first fault.",
-                humanize::count(gaps.len(), "function")
-            ),
-        };
-        let open: Vec<String> = self.open();
-        if !open.is_empty() {
-            let blames_host =
-                self.rows.iter().flat_map(|row| &row.results).any(|result| result.blames_host());
-            let host: &str = if blames_host { "the host was busy or too small, and " } else { "" };
-            return format!(
-                "High availability is not confirmed: {host}there is no complete result for {}.{broken}",
-                humanize::list(open)
-            );
-        }
-        let result = "no function depends on a single tested node, and every node came back";
-        let count = |status: RiskStatus, is_open: bool| {
-            self.risks.iter().filter(|risk| risk.status == status && risk.is_open() == is_open).count()
-        };
-        let accepted: String = match count(RiskStatus::Confirmed, false) {
-            0 => String::new(),
-            number => format!("apart from {}, ", humanize::count(number, "accepted outage")),
-        };
-        let reboots: &str = if self.has_isolated() { " Reboots were not tested." } else { "" };
-        let risks: String = match self.unjudged_risks {
-            0 => String::new(),
-            number => format!(" However, the inspection found {}.", humanize::count(number, "risk")),
-        };
-        let rest = format!("{accepted}{result}.{reboots}{risks}{broken}");
-        match (self.failed, count(RiskStatus::NotTested, true)) {
-            (0, 0) => format!("Highly available: {rest}"),
-            (0, 1) => format!(
-                "High availability is not confirmed: 1 risk of an outage was not tested. Otherwise, {rest}"
-            ),
-            (0, risks) => format!(
-                "High availability is not confirmed: {risks} risks of an outage were not tested. Otherwise, {rest}"
-            ),
-            (failed, _) => format!("{} failed, but {rest}", humanize::count(failed, "other experiment")),
-        }
+        AvailabilityFailure::Experiment { experiment, reason } => format!("{experiment} failed ({reason})"),
     }
 }

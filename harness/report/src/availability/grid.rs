@@ -1,13 +1,15 @@
 //! Lays out the cells of a table: one grid for the functions of every cluster, and one for those that recoup has
 //! discovered.
 
-use recoup_model::{cluster::function::ClusterFunction, result::Verdict};
-
-use super::{
-    fixes::{Fix, is_in_cell},
-    row::{Cell, Loss, Row},
-    table::Table,
+use recoup_model::{
+    cluster::function::ClusterFunction,
+    result::{
+        Verdict,
+        availability::{Availability, Cell, CellState, LossType, Row},
+    },
 };
+
+use super::names;
 use crate::text::clean;
 
 const FIRST_COLUMN: &str = "lost node";
@@ -17,7 +19,7 @@ const BROKEN: &str = "broken";
 pub(super) struct Grid<'t> {
     columns: Vec<ClusterFunction>,
     /// The label and the cells of each row.
-    pub rows: Vec<(String, Vec<Cell<'t>>)>,
+    pub rows: Vec<(String, Vec<&'t Cell>)>,
 }
 
 /// The heading of a column, in two lines.
@@ -48,52 +50,43 @@ fn heading(function: ClusterFunction) -> [&'static str; 2] {
     }
 }
 
-/// A cell with the numbers of the entries that explain its failure.
-fn cell<'t>(table: &Table<'t>, row: &Row<'t>, column: ClusterFunction, fixes: &[Fix<'_>]) -> Cell<'t> {
-    let mut cell: Cell<'t> = row.cell(column);
-    let mut accepted =
-        table.risks.iter().filter(|risk| risk.risk.accepted.is_some()).flat_map(|risk| &risk.outages);
-    match cell.verdict {
-        Verdict::Fail => {
-            let causes = (1..).zip(fixes).filter(|(_, fix)| fix.explains(row, column));
-            let numbers: Vec<String> = causes.map(|(number, _): (usize, _)| number.to_string()).collect();
-            cell.text.extend((!numbers.is_empty()).then(|| format!("[{}]", numbers.join(","))));
-        }
-        Verdict::Pass
-            if accepted
-                .any(|outage| is_in_cell(row, column, &outage.experiment, outage.function, outage.phase)) =>
-        {
-            cell.text = ACCEPTED.to_owned();
-        }
-        Verdict::Pass | Verdict::Skipped
-            if column != ClusterFunction::Rejoin && table.was_broken(row, column) =>
-        {
-            let is_partial: bool = cell.verdict == Verdict::Pass && column.is_per_object();
-            if !is_partial {
-                (cell.verdict, cell.text) = (Verdict::Skipped, BROKEN.to_owned());
-            }
-        }
-        _ => {}
+/// The text of a cell. A failure has the numbers of the entries that explain it.
+pub(super) fn text(cell: &Cell) -> String {
+    let causes: Vec<String> = cell.causes.iter().map(|index| (index + 1).to_string()).collect();
+    match cell.state {
+        CellState::Worked if cell.outage.0.is_zero() => "ok".to_owned(),
+        CellState::Worked => format!("{:.0} s", cell.outage.0.as_secs_f64().ceil()),
+        CellState::Accepted => ACCEPTED.to_owned(),
+        CellState::Failed if causes.is_empty() => "FAIL".to_owned(),
+        CellState::Failed => format!("FAIL[{}]", causes.join(",")),
+        CellState::Inconclusive => "?".to_owned(),
+        CellState::Broken => BROKEN.to_owned(),
+        CellState::NotTested => "-".to_owned(),
     }
-    cell
+}
+
+/// The verdict whose colour a cell has.
+pub(super) fn colour(cell: &Cell) -> Verdict {
+    match cell.state {
+        CellState::Worked | CellState::Accepted => Verdict::Pass,
+        CellState::Failed => Verdict::Fail,
+        CellState::Inconclusive => Verdict::Inconclusive,
+        CellState::Broken | CellState::NotTested => Verdict::Skipped,
+    }
 }
 
 impl<'t> Grid<'t> {
-    /// A discovered function has a column only if some row has tested it.
-    pub fn all(table: &'t Table<'t>, fixes: &[Fix<'_>]) -> Vec<Grid<'t>> {
-        let is_tested = |function: &ClusterFunction| {
-            table.rows.iter().any(|row| row.cell(*function).verdict != Verdict::Skipped)
+    pub fn all(found: &'t Availability) -> Vec<Grid<'t>> {
+        let grid = |is_discovered: bool| {
+            let cells = |row: &'t Row| {
+                Vec::from_iter(row.cells.iter().filter(|cell| cell.function.is_discovered() == is_discovered))
+            };
+            let columns: Vec<ClusterFunction> =
+                cells(found.rows.first()?).iter().map(|cell| cell.function).collect();
+            let rows = found.rows.iter().map(|row| (names::label(found, &row.loss), cells(row)));
+            (!columns.is_empty()).then(|| Grid { columns, rows: rows.collect() })
         };
-        let discovered: Vec<ClusterFunction> =
-            ClusterFunction::DISCOVERED.into_iter().filter(is_tested).collect();
-        let grids =
-            [ClusterFunction::CORE.to_vec(), discovered].into_iter().filter(|columns| !columns.is_empty());
-        let grid = |columns: Vec<ClusterFunction>| {
-            let cells =
-                |row: &Row<'t>| columns.iter().map(|column| cell(table, row, *column, fixes)).collect();
-            Grid { rows: table.rows.iter().map(|row| (row.label(), cells(row))).collect(), columns }
-        };
-        grids.map(grid).collect()
+        [false, true].into_iter().filter_map(grid).collect()
     }
 
     /// The headings in one line each.
@@ -111,7 +104,7 @@ impl<'t> Grid<'t> {
                 .collect()
         };
         let rows = self.rows.iter().map(|(label, cells)| {
-            std::iter::once(clean(label)).chain(cells.iter().map(|cell| cell.text.clone())).collect()
+            std::iter::once(clean(label)).chain(cells.iter().map(|cell| text(cell))).collect()
         });
         let lines: Vec<Vec<String>> = [head("", 0), head(FIRST_COLUMN, 1)].into_iter().chain(rows).collect();
         let width =
@@ -125,28 +118,28 @@ impl<'t> Grid<'t> {
     }
 }
 
-pub(super) fn legend(table: &Table<'_>, grids: &[Grid<'_>]) -> String {
-    let start: &str = match table.has_isolated() {
+pub(super) fn legend(found: &Availability) -> String {
+    let start: &str = match found.isolated {
         true => "For `rejoin`, they count from the reconnection.",
         false => "For `rejoin` and the power cut, they count from power-on.",
     };
     let mut text = format!("Times are outages, including partial ones. {start}");
-    if table.rows.iter().any(|row| row.loss == Loss::Overlap) {
+    if found.rows.iter().any(|row| row.loss.r#type == LossType::Overlap) {
         text += " In the row `A + B`, A rebooted while B was off.";
     }
-    let cells = || grids.iter().flat_map(|grid| &grid.rows).flat_map(|(_, cells)| cells);
+    let signs: Vec<String> = found.rows.iter().flat_map(|row| &row.cells).map(self::text).collect();
     for (sign, meaning) in [
         ("?", "inconclusive"),
         ("-", "not tested"),
         (ACCEPTED, "an outage that an accepted risk predicts"),
         (BROKEN, "that the function already failed before that fault"),
     ] {
-        if cells().any(|cell| cell.text == sign) {
+        if signs.iter().any(|shown| shown == sign) {
             text += &format!(" `{sign}` means {meaning}.");
         }
     }
-    if !table.not_run.is_empty() {
-        text += &format!(" Not run: {}.", table.not_run.join(", "));
+    if !found.not_run.is_empty() {
+        text += &format!(" Not run: {}.", found.not_run.join(", "));
     }
     text
 }

@@ -4,27 +4,28 @@
 mod conclusion;
 mod fixes;
 mod grid;
-mod row;
-mod table;
+mod names;
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use recoup_model::{
-    cluster::discovery::GapState,
+    cluster::{function::ClusterFunction, topology::Fingerprint},
     humanize,
     result::{
-        ExperimentResult, Measure, ReasonKind, RunResult, Verdict,
-        coverage::{OutagePhase, RiskResult, RiskStatus},
+        AssertionResult, ExperimentResult, Measure, ReasonKind, RunResult, Verdict,
+        availability::{Availability, LossType, NodeLoss, Origin},
+        coverage::{OutagePhase, RiskResult},
     },
 };
 
-pub(crate) use self::fixes::{describe_outages, identity};
+pub(crate) use self::{
+    conclusion::conclusion,
+    fixes::{describe_outages, identity},
+};
 use self::{
-    fixes::Fix,
+    fixes::{Fix, fixes},
     grid::Grid,
-    row::{Loss, function_of},
-    table::Table,
 };
 use crate::text::{escape, head, prose, sentence, wrap_at};
 
@@ -34,24 +35,29 @@ const LISTED_WORKLOADS: usize = 10;
 
 /// Whether the experiment has a row, so that the causes of its failures are listed above the table.
 pub(crate) fn has_row(result: &ExperimentResult) -> bool {
-    row::lost_nodes(result).is_some()
+    NodeLoss::of(result).is_some()
 }
 
 /// Whether the list above a table has this risk.
 pub(crate) fn lists(run: &RunResult, risk: &RiskResult) -> bool {
-    risk.status == RiskStatus::Confirmed && Table::all(run).iter().any(|table| table.risks.contains(&risk))
+    run.availability.iter().any(|found| {
+        found.accepted.contains(risk)
+            || found
+                .causes
+                .iter()
+                .any(|cause| matches!(&cause.origin, Origin::Risk { result } if **result == *risk))
+    })
 }
 
 /// Summarizes an experiment that took a node away, unless something other than a function failed.
 pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
-    use recoup_model::cluster::function::ClusterFunction::{self, Workloads};
-    row::lost_nodes(result)?;
+    let loss: NodeLoss = NodeLoss::of(result)?;
     if result.verdict == Verdict::Pass {
         let unended = result
             .assertions
             .iter()
             .filter(|assertion| matches!(assertion.measure, Some(Measure::Censored { .. })));
-        let accepted: BTreeSet<_> = unended.filter_map(function_of).collect();
+        let accepted: BTreeSet<_> = unended.filter_map(AssertionResult::function).collect();
         if !accepted.is_empty() {
             return Some(format!(
                 "{} failed as an accepted risk predicts; the rest worked",
@@ -61,17 +67,19 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         let longest = result
             .assertions
             .iter()
-            .filter(|assertion| function_of(assertion).is_some_and(|function| function != Workloads))
-            .max_by(|a, b| row::seconds(a).total_cmp(&row::seconds(b)))?;
+            .filter(|assertion| {
+                assertion.function().is_some_and(|function| function != ClusterFunction::Workloads)
+            })
+            .max_by_key(|assertion| assertion.duration())?;
         let Some(Measure::Measured { value, .. }) = longest.measure else {
             return Some("no function had an outage".to_owned());
         };
-        let (topic, own) = (longest.topic(), function_of(longest)?);
-        let column: ClusterFunction = row::Loss::of(result).column(own, topic.kind == ReasonKind::Recovers);
+        let (topic, own) = (longest.topic(), longest.function()?);
+        let column: ClusterFunction = loss.cell_of(own, topic.kind == ReasonKind::Recovers);
         let function: String =
             if column == own { topic.subject } else { format!("{}: {}", column.key(), topic.subject) };
         return Some(format!(
-            "every tested function worked within its budget; the longest outage was {value} ({function})"
+            "every tested function worked within its budget; the slowest needed {value} ({function})"
         ));
     }
     let phases =
@@ -89,7 +97,7 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
 pub(crate) fn untested(result: &ExperimentResult) -> Option<String> {
     let skipped = result.assertions.iter().filter(|assertion| assertion.verdict == Verdict::Skipped);
     let names: BTreeSet<&str> = skipped
-        .filter_map(function_of)
+        .filter_map(AssertionResult::function)
         .filter(|function| !function.is_discovered())
         .map(|function| function.key())
         .collect();
@@ -98,39 +106,44 @@ pub(crate) fn untested(result: &ExperimentResult) -> Option<String> {
 }
 
 /// The conclusion, which names the cluster if there are several.
-fn conclusion(table: &Table<'_>, tables: usize) -> String {
-    let cluster = table.cluster;
-    let name =
-        if tables > 1 { format!("{} ({}): ", cluster.cluster, cluster.kubernetes) } else { String::new() };
-    name + &table.conclusion()
+fn headline(run: &RunResult, found: &Availability) -> String {
+    match run.availability.len() {
+        1 => conclusion(found),
+        _ => format!("{} ({}): {}", found.cluster, found.kubernetes, conclusion(found)),
+    }
 }
 
 /// The accepted outages, the workloads without a ready pod, and what was not tested.
-fn notes(table: &Table<'_>, max_workloads: usize) -> Vec<String> {
-    let mut notes: Vec<String> = Vec::new();
-    for RiskResult { risk, outages, .. } in
-        table.risks.iter().filter(|risk| risk.status == RiskStatus::Confirmed)
-    {
-        if let Some(reason) = &risk.accepted {
-            let outages: Vec<String> =
-                describe_outages(outages, |experiment, phase| table.when(experiment, phase));
-            notes.push(format!(
-                "Accepted outage: {}. {}. Reason: {}.",
-                outages.join("; "),
-                risk.evidence,
-                reason.trim_end_matches('.')
-            ));
-        }
-    }
+fn notes(run: &RunResult, found: &Availability, max_workloads: usize) -> Vec<String> {
+    let when = |experiment: &str, phase: OutagePhase| names::when(found, experiment, phase);
+    let accepted = found.accepted.iter().map(|RiskResult { risk, outages, .. }| {
+        let reason: &str = risk.accepted.as_deref().unwrap_or_default().trim_end_matches('.');
+        format!(
+            "Accepted outage: {}. {}. Reason: {reason}.",
+            describe_outages(outages, when).join("; "),
+            risk.evidence
+        )
+    });
+    let mut notes: Vec<String> = accepted.collect();
     let mut workloads: Vec<String> = Vec::new();
-    for coverage in &table.coverage {
-        let Some(row) = table.row_of(&coverage.experiment) else { continue };
+    for coverage in &run.coverage {
+        let is_of_another = |cluster: &Fingerprint| {
+            cluster.instance == coverage.instance
+                && (&cluster.cluster, &cluster.kubernetes) != (&found.cluster, &found.kubernetes)
+        };
+        let Some(row) =
+            found.row_of(&coverage.experiment).filter(|_| !run.clusters.iter().any(is_of_another))
+        else {
+            continue;
+        };
         // The row of the worker has the workloads that a reboot interrupts.
-        let outages =
-            coverage.workloads.iter().filter(|outage| row.loss != Loss::Overlap || !outage.recovered);
-        workloads.extend(
-            outages.map(|outage| sentence(&format!("{}, {outage}", row.when(OutagePhase::DuringFault)))),
-        );
+        let outages = coverage
+            .workloads
+            .iter()
+            .filter(|outage| row.loss.r#type != LossType::Overlap || !outage.recovered);
+        workloads.extend(outages.map(|outage| {
+            sentence(&format!("{}, {outage}", when(&coverage.experiment, OutagePhase::DuringFault)))
+        }));
     }
     if workloads.len() > max_workloads {
         let others: usize = workloads.drain(max_workloads..).count();
@@ -140,34 +153,32 @@ fn notes(table: &Table<'_>, max_workloads: usize) -> Vec<String> {
         ));
     }
     notes.extend(workloads);
-    let untested = [GapState::Broken, GapState::Unmeasurable].into_iter().flat_map(|state| table.gaps(state));
-    notes.extend(untested.map(|gap| format!("Not tested: {gap}.")));
+    notes.extend(found.gaps.iter().map(|gap| format!("Not tested: {gap}.")));
     notes
 }
 
 /// The tables as plain text. Only the sentences are wrapped at `width`.
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
-    let tables = Table::all(run);
     let mut out = String::new();
-    for table in &tables {
-        out += &(wrap_at(&conclusion(table, tables.len()), "", width) + "\n");
-        let fixes: Vec<Fix<'_>> = table.fixes();
+    for found in &run.availability {
+        out += &(wrap_at(&headline(run, found), "", width) + "\n");
+        let fixes: Vec<Fix> = fixes(found);
         if !fixes.is_empty() {
             out += &format!("{FIXES}\n");
-            for (number, Fix { headline, details, .. }) in (1..).zip(&fixes) {
+            for (number, Fix { headline, details }) in (1..).zip(&fixes) {
                 let mark = format!("[{number}]");
                 out += &wrap_at(headline, "     ", width).replacen(&" ".repeat(mark.len()), &mark, 1);
                 out.extend(details.iter().map(|detail| wrap_at(detail, "     ", width)));
             }
             out.push('\n');
         }
-        if table.rows.is_empty() {
+        if found.rows.is_empty() {
             continue;
         }
-        let grids: Vec<Grid<'_>> = Grid::all(table, &fixes);
+        let grids: Vec<Grid<'_>> = Grid::all(found);
         out.extend(grids.iter().map(|grid| grid.text() + "\n"));
-        out += &(wrap_at(&grid::legend(table, &grids), "", width) + "\n");
-        let notes: Vec<String> = notes(table, LISTED_WORKLOADS);
+        out += &(wrap_at(&grid::legend(found), "", width) + "\n");
+        let notes: Vec<String> = notes(run, found, LISTED_WORKLOADS);
         out.extend(notes.iter().map(|note| wrap_at(note, "  ", width).replacen(' ', "-", 1)));
         out.extend((!notes.is_empty()).then_some("\n"));
     }
@@ -175,42 +186,40 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
 }
 
 pub(crate) fn markdown(run: &RunResult) -> String {
-    let tables = Table::all(run);
     let mut out = String::new();
-    for table in &tables {
-        out += &format!("**{}**\n\n", escape(&conclusion(table, tables.len())));
-        let fixes: Vec<Fix<'_>> = table.fixes();
+    for found in &run.availability {
+        out += &format!("**{}**\n\n", escape(&headline(run, found)));
+        let fixes: Vec<Fix> = fixes(found);
         out.extend((!fixes.is_empty()).then(|| format!("{FIXES}\n\n")));
-        for (number, Fix { headline, details, .. }) in (1..).zip(&fixes) {
+        for (number, Fix { headline, details }) in (1..).zip(&fixes) {
             out += &format!("{number}. {}\n", escape(headline));
             out.extend(details.iter().map(|detail| format!("    - {}\n", escape(detail))));
             out.push('\n');
         }
-        if table.rows.is_empty() {
+        if found.rows.is_empty() {
             continue;
         }
-        let grids: Vec<Grid<'_>> = Grid::all(table, &fixes);
+        let grids: Vec<Grid<'_>> = Grid::all(found);
         for grid in &grids {
             out += &head(&Vec::from_iter(grid.headings().iter().map(String::as_str)));
             for (label, cells) in &grid.rows {
-                let texts = std::iter::once(&**label).chain(cells.iter().map(|cell| &*cell.text));
-                out += &format!("| {} |\n", Vec::from_iter(texts.map(escape)).join(" | "));
+                let texts = std::iter::once(label.clone()).chain(cells.iter().map(|cell| grid::text(cell)));
+                out += &format!("| {} |\n", Vec::from_iter(texts.map(|text| escape(&text))).join(" | "));
             }
             out.push('\n');
         }
-        out += &format!("{}\n\n", escape(&grid::legend(table, &grids).replace('`', "\"")));
-        out.extend(notes(table, LISTED_WORKLOADS).iter().map(|note| format!("- {}\n\n", escape(note))));
+        out += &format!("{}\n\n", escape(&grid::legend(found).replace('`', "\"")));
+        out.extend(notes(run, found, LISTED_WORKLOADS).iter().map(|note| format!("- {}\n\n", escape(note))));
     }
     out
 }
 
 pub(crate) fn html(run: &RunResult) -> Markup {
-    let tables = Table::all(run);
     html! {
-        @for table in &tables {
-            @let fixes = table.fixes();
-            @let grids = Grid::all(table, &fixes);
-            h2 { (conclusion(table, tables.len())) }
+        @for found in &run.availability {
+            @let fixes = fixes(found);
+            @let grids = Grid::all(found);
+            h2 { (headline(run, found)) }
             @if !fixes.is_empty() {
                 p { (FIXES) }
                 ol {
@@ -227,15 +236,15 @@ pub(crate) fn html(run: &RunResult) -> Markup {
                             tr {
                                 td { (label) }
                                 @for cell in cells {
-                                    td title=(cell.detail) { span class=(cell.verdict.to_string().to_lowercase()) { (cell.text) } }
+                                    td title=(cell.detail) { span class=(grid::colour(cell).to_string().to_lowercase()) { (grid::text(cell)) } }
                                 }
                             }
                         }
                     }
                 }
             }
-            p.quiet { (prose(&grid::legend(table, &grids))) }
-            ul { @for note in notes(table, usize::MAX) { li { (prose(&note)) } } }
+            p.quiet { (prose(&grid::legend(found))) }
+            ul { @for note in notes(run, found, usize::MAX) { li { (prose(&note)) } } }
         }
     }
 }

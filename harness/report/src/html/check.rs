@@ -51,7 +51,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
     let untried = check.with(TrialOutcome::NotTried).count();
     html! {
         header {
-            h1 { @if is_partial(run, check) { "PARTIAL:" } @else { (chip(run.verdict())) } " " (counts(check)) "." }
+            h1 { @if is_partial(run, check) { "PARTIAL:" } @else { (chip(run.verdict)) } " " (counts(check)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
         @for finding in &check.findings {

@@ -19,18 +19,13 @@ mod versions;
 mod waterfall;
 
 use maud::Markup;
-use recoup_model::{acceptance::Answered, result::RunResult, trials::versions::Versions};
+use recoup_model::{result::RunResult, trials::versions::Versions};
 
 use crate::printable::is_display_control;
 
 /// A page with all styles, drawings and scripts inside. The page can be read without the scripts.
 pub fn html(run: &RunResult) -> String {
-    render(page::page(run, &[]))
-}
-
-/// Like [`html`], with the questions of an acceptance report.
-pub fn html_with_answers(run: &RunResult, answers: &[Answered<'_>]) -> String {
-    render(page::page(run, answers))
+    render(page::page(run))
 }
 
 /// The page with the table and the chart of versions.

@@ -2,7 +2,6 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use recoup_model::{
-    acceptance::Answered,
     cluster::{configuration::Certificate, topology::Fingerprint},
     result::{ExperimentResult, RunResult, Verdict},
 };
@@ -38,7 +37,7 @@ const FEW: usize = 8;
 /// The Content Security Policy, which keeps text from a record from loading any resource.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
-pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
+pub(super) fn page(run: &RunResult) -> Markup {
     let simulated = wording::simulated(run);
     let names = Names::of(run);
     let prefix = if simulated { "SIMULATED " } else { "" };
@@ -54,8 +53,8 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                     div.watermark aria-hidden="true" { "SIMULATED" }
                 }
                 main {
-                    (head(run, answers, &names))
-                    @if !answers.is_empty() { (answers_html(answers)) }
+                    (head(run, &names))
+                    @if !run.answers.is_empty() { (answers_html(run)) }
                     @for debrief in run.experiments.iter().filter_map(|one| one.debrief.as_ref()) { (debrief_html(debrief)) }
                     @if let Some(check) = &run.check {
                         @for place in super::check::detailed(run, check) {
@@ -108,7 +107,7 @@ pub(super) fn document_head(title: &str) -> Markup {
 }
 
 /// The first screen: the verdict, and a table of the experiments if there are several.
-fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
+fn head(run: &RunResult, names: &Names) -> Markup {
     let total = run.experiments.len();
     if let Some(search) = &run.exploration {
         return html! { (crate::exploration::html(run, search)) @if total > 1 { (about(run)) } };
@@ -123,7 +122,7 @@ fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
     let has_app = parties::has_app(run);
     let has_failed =
         |party: usize| Group::all(run).iter().any(|group| parties::verdicts(group)[party] == Verdict::Fail);
-    let summary = match run.verdict() {
+    let summary = match run.verdict {
         Verdict::Fail if has_app && !has_failed(0) => "the application did not behave as expected",
         Verdict::Fail if has_failed(1) => "the cluster and the application did not behave as expected",
         Verdict::Pass if crate::state::tolerated(&run.experiments).is_some() => {
@@ -131,17 +130,18 @@ fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
         }
         Verdict::Pass => "the cluster behaved as expected",
         Verdict::Fail => "the cluster did not behave as expected",
-        Verdict::Inconclusive => "some experiments were inconclusive",
+        Verdict::Inconclusive => "a part of the run has no result",
         Verdict::Skipped => "no experiment ran",
     };
     let debrief = run.experiments.iter().find_map(|one| one.debrief.as_ref());
-    let summary = debrief.map_or(summary, |debrief| headline(run.verdict(), debrief));
+    let summary = debrief.map_or(summary, |debrief| headline(run.verdict, debrief));
     html! {
         header {
-            @if !answers.is_empty() { p.warning { (conclusion(answers)) } }
-            h1 { (chip(run.verdict())) " " (sentence(summary)) }
+            @if !run.answers.is_empty() { p.warning { (conclusion(run)) } }
+            h1 { (chip(run.verdict)) " " (sentence(summary)) }
             p.counts { (total) (of_experiments) " " (noun) ": " (wording::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
+            (crate::untested::html(run))
         }
         (crate::availability::html(run))
         @if total > 1 || has_app { (matrix(run, names)) }

@@ -95,7 +95,7 @@ pub fn supported(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<C
     candidates.retain(|one| {
         let lacks = cluster_lacks(&one.plan, cluster);
         if !lacks.is_empty() {
-            eprintln!("skipping {}: {}", one.plan.id, lacks.join("; "));
+            eprintln!("skipping {}: {}", one.plan.id, recoup_model::result::Reason::join(&lacks));
         }
         lacks.is_empty()
     });

@@ -244,7 +244,7 @@ async fn run(
     let (run, cleaned_up) = jobs.finish().await;
     let Some(trials) = listed else {
         let (_, results) = finish_and_show(run, cleaned_up.and(ran), signals).await?;
-        return Ok(Exit::of_verdict(results.verdict()));
+        return Ok(Exit::of_verdict(results.verdict));
     };
     run.finish().await.tear_down(say, launch::report_retained_cluster).await?;
     terminal().finish();

@@ -42,7 +42,7 @@ pub(super) fn is_broken_cluster(error: &EngineError) -> bool {
 }
 
 pub(super) fn is_unhealthy(result: &ExperimentResult) -> bool {
-    result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Health)
+    result.has_reason(ReasonKind::Health)
 }
 
 /// The first line of an error, unless it is an interruption.
@@ -98,10 +98,8 @@ impl Explorer {
             && let Err(error) = run.cluster(plan).await
             && is_broken_cluster(&error)
         {
-            let message = error.to_string();
-            let cause = message.split("; ").next().unwrap_or_default();
             result.add(
-                ReasonKind::Health.of("").failed(format!("the cluster was unusable afterwards: {cause}")),
+                ReasonKind::Health.of("").failed(format!("the cluster was unusable afterwards: {error}")),
             );
         }
         if let Some(diagnostics) = &mut result.diagnostics {

@@ -68,7 +68,7 @@ impl<'e> ExploreJob<'e> {
             result => result?,
         };
         self.failed_starts = if result.never_began() { self.failed_starts + 1 } else { 0 };
-        let reasons = result.reasons.join("; ");
+        let reasons = result.explanation();
         if self.failed_starts == FAILED_STARTS {
             let message = format!("{FAILED_STARTS} scenarios in a row could not start: {reasons}");
             return Err(

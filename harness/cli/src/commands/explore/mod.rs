@@ -96,7 +96,7 @@ pub fn explore(args: &Args) -> Result<Exit> {
         finish_and_show(first, outcome, &signals).await
     });
     terminal().finish();
-    Ok(Exit::of_verdict(ended??.1.verdict()))
+    Ok(Exit::of_verdict(ended??.1.verdict))
 }
 
 fn validate(args: &Args) -> Result<(), CliError> {

@@ -77,7 +77,7 @@ fn listener(progress: Arc<Progress>) -> Listener {
             }
         };
         match &record.event {
-            Event::ClusterProgress { message } | Event::Note { message }
+            Event::ClusterProgress { message, .. } | Event::Note { message }
                 if !progress.is_connected.load(Relaxed) =>
             {
                 terminal().say(message)
@@ -147,7 +147,7 @@ async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64)
             dir.join("report.html").display()
         ))?;
     }
-    let verdict = ended?.verdict();
+    let verdict = ended?.verdict;
     played?;
     Ok(Exit::of_verdict(verdict))
 }
@@ -161,7 +161,7 @@ async fn draw<'a>(run: &mut Run, plans: &'a [Prepared]) -> Result<(&'a Prepared,
         if lacks.is_empty() {
             return Ok((plan, cluster.fingerprint().cluster.clone()));
         }
-        lacking.extend(lacks);
+        lacking.extend(lacks.into_iter().map(|lack| lack.text));
     }
     let message = format!("no scenario can run on this cluster: {}", Vec::from_iter(lacking).join("; "));
     bail!(CliError::new(Exit::Inconclusive, message, "meet these requirements, or use a practice cluster"))

@@ -137,7 +137,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     let mut incomplete_exit = None;
     let until = async |recorder: &Recorder| {
         if let Err(IncompleteObservation { exit, reason }) = until(args, &interrupted, recorder).await {
-            recorder.record(Event::ExperimentAborted { id: ID.into(), reason });
+            recorder.record(Event::ExperimentAborted { id: ID.into(), reason, topic: None });
             incomplete_exit = Some(exit);
         }
     };
@@ -166,7 +166,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     }
     for result in run.experiments.iter().filter(|result| result.verdict != Verdict::Pass) {
         let shown = |reason: &str| result.assertions.iter().any(|one| reason.ends_with(&one.detail));
-        let others = result.typed_reasons().into_iter().filter(|reason| !shown(&reason.text));
+        let others = result.reasons.iter().filter(|reason| !shown(&reason.text));
         text.extend(others.map(|reason| {
             format!("\n{}: {}\n", reason.ground.verdict.max(Verdict::Inconclusive), reason.text)
         }));
@@ -175,12 +175,12 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     let headline = if text.is_empty() && !args.state.strict {
         plan.hypothesis.clone()
     } else {
-        format!("Verdict: {}", run.verdict())
+        format!("Verdict: {}", run.verdict)
     };
     let measurements: String = run.experiments.iter().map(observation).collect();
     print(&format!("{headline}\n{text}\n{measurements}"))?;
     // An exceeded budget takes precedence over every other exit code.
-    Ok(incomplete_exit.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
+    Ok(incomplete_exit.filter(|_| run.verdict != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict)))
 }
 
 /// Removes the objects that recoup created, and reports any that remain.

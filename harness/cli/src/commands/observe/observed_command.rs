@@ -241,7 +241,7 @@ mod tests {
         let ended = run("sh".as_ref(), &[script.into()], &CancellationToken::new(), &recorder).await;
         assert_eq!(ended.unwrap_err().reason, "`sh ***` failed: exit status: 3");
         let messages = recorder.experiment().into_iter().filter_map(|record| match record.event {
-            Event::ClusterProgress { message } | Event::Note { message } => Some(message),
+            Event::ClusterProgress { message, .. } | Event::Note { message } => Some(message),
             _ => None,
         });
         let messages: Vec<String> = messages.collect();

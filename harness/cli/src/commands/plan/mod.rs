@@ -108,14 +108,14 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
             inspections.values().find(|known| Some(&*known.cluster) == cluster).cloned();
         if inspection.is_none() {
             inspection = inspect(source, &of_run.load_profile(profile)?, &runtime);
-            inspection.iter_mut().for_each(|found| accept(&mut found.risks, &options.accepted_risks));
+            inspection
+                .iter_mut()
+                .for_each(|found| found.unmatched = accept(&mut found.risks, &options.accepted_risks));
             text.extend(inspection.iter().map(recoup_report::inspection_text));
         }
         inspections.extend(inspection.map(|inspection| (*profile, inspection)));
     }
-    let has_open_risk: bool =
-        inspections.values().flat_map(|found| &found.risks).any(|risk| risk.accepted.is_none());
-    let exit: Exit = if args.state.strict && has_open_risk { Exit::Failed } else { Exit::Passed };
+    let (exit, why_not_passed) = gate(args.state.strict, &plans, &sources, &inspections);
 
     let mut runnable: Vec<ResolvedPlan> = Vec::new();
     let mut blocks: Vec<Block> = Vec::new();
@@ -136,6 +136,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
         runnable.extend(outlook.skipped.is_empty().then_some(plan));
     }
     if *output == args::Format::Json {
+        why_not_passed.into_iter().for_each(tell);
         return print(&format!("{:#}\n", serde_json::Value::Array(json))).map(|()| exit);
     }
     let is_variant = |one: &Block, next: &Block| {
@@ -153,10 +154,43 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
     if !is_verbose() && runnable.iter().any(|plan| !plan.predictions.is_empty()) {
         text += "--verbose shows which budgets are predicted, and how they are calculated.\n";
     }
-    if exit == Exit::Failed {
-        text += "The cluster has risks that are not accepted, which fails with --strict. They are listed first.\n";
-    }
+    text.extend(why_not_passed.map(|why| format!("{why}\n")));
     advise(&text).map(|()| exit)
+}
+
+/// The exit code, and why it is not 0.
+fn gate(
+    is_strict: bool,
+    plans: &[Plan],
+    sources: &BTreeMap<&str, Source>,
+    inspections: &BTreeMap<&str, Inspection>,
+) -> (Exit, Option<&'static str>) {
+    let has_open_risk: bool =
+        inspections.values().flat_map(|found| &found.risks).any(|risk| risk.accepted.is_none());
+    let has_failed_read: bool = inspections.values().any(|found| !found.unread.is_empty());
+    let lacks_nodes: bool = sources
+        .values()
+        .flat_map(|source| &source.cluster)
+        .any(|cluster| cluster.fingerprint().nodes.is_empty());
+    let (exit, why) = if is_strict && has_open_risk {
+        (
+            Exit::Failed,
+            "The cluster has risks that are not accepted, which fails with --strict. They are listed first.",
+        )
+    } else if has_failed_read && (is_strict || lacks_nodes || plans.iter().any(Plan::tests_rejoin)) {
+        (
+            Exit::Inconclusive,
+            "The plan is incomplete, because recoup could not read the cluster. The `not inspected` lines say what failed.",
+        )
+    } else if is_strict && inspections.is_empty() {
+        (
+            Exit::Inconclusive,
+            "--strict needs a real cluster to inspect; add --disrupt CONTEXT, --adopt CLUSTER or --cluster kind.",
+        )
+    } else {
+        return (Exit::Passed, None);
+    };
+    (exit, Some(why))
 }
 
 /// Inspects the cluster, or else the user's kind configuration.
@@ -343,7 +377,10 @@ fn describe_plan(
     let name = cluster.map(|found| format!("{}, ", found.fingerprint().cluster)).unwrap_or_default();
     let planes = count_nodes(NodeRole::ControlPlane, "control plane node");
     let workers = count_nodes(NodeRole::Worker, "worker");
-    line("cluster", format!("{name}profile {}: {planes}, {workers}", profile.name));
+    let is_unlisted: bool = cluster.is_some_and(|found| found.fingerprint().hosts().is_empty());
+    let size: String =
+        if is_unlisted { "nodes not visible".to_owned() } else { format!("{planes}, {workers}") };
+    line("cluster", format!("{name}profile {}: {size}", profile.name));
     let needs = requirements(plan);
     let has_no_workers: bool =
         cluster.is_some_and(|found| found.fingerprint().with_role(NodeRole::Worker).count() == 0);

@@ -10,6 +10,7 @@ use recoup_model::{
         Plan, ResolvedPlan,
         requirements::{Requirements, requirements},
     },
+    result::{Reason, ReasonKind},
 };
 use recoup_runner::Consent;
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ use super::Source;
 /// What a run would do with an experiment.
 pub(super) struct Outlook {
     /// The reasons why the experiment would be skipped.
-    pub skipped: Vec<String>,
+    pub skipped: Vec<Reason>,
     /// Whether only the fault would be skipped, because the cluster cannot survive it. The experiment then fails.
     pub will_fail: bool,
     /// The requirements that only a deployed node agent can verify.
@@ -43,7 +44,7 @@ impl Outlook {
                 if skipped.is_empty() {
                     if let Some(fault) = predict_quorum_loss(&plan, cluster, &capabilities).await {
                         will_fail = fault.fails;
-                        skipped.push(fault.why);
+                        skipped.push(ReasonKind::Unmet.skip(fault.why));
                     }
                     plan.untested.extend(spared);
                 }
@@ -72,20 +73,21 @@ impl Outlook {
     pub fn json(&self, plan: &ResolvedPlan, inspection: Option<&Inspection>) -> Result<Value> {
         let mut value = serde_json::to_value(plan)?;
         value["willRun"] = json!(self.skipped.is_empty());
-        value["skipped"] = json!(self.skipped);
+        value["skipped"] = self.skipped.iter().map(Reason::to_string).collect();
         value["willFail"] = json!(self.will_fail);
         value["assumed"] = json!(self.assumed);
         value["untested"] = json!(plan.untested);
         if let Some(inspection) = inspection {
             value["risks"] = json!(inspection.risks);
             value["uninspected"] = json!(inspection.uninspected);
+            value["unread"] = json!(inspection.unread);
         }
         Ok(value)
     }
 }
 
 /// Describes the requirements that the settings or the node image of a kind configuration rule out.
-fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<String> {
+fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<Reason> {
     let capabilities = needs.capabilities.iter().filter_map(|needed| {
         let setting = profile.kind_config.as_ref()?.rules_out(*needed)?;
         Some(format!("it needs {needed}, which `{setting}` in {} rules out", profile.name))
@@ -93,5 +95,5 @@ fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<String> {
     let too_old = profile.minor().filter(|minor| *minor < needs.minor).map(|minor| {
         format!("it needs Kubernetes 1.{} or later, and the node image has 1.{minor}", needs.minor)
     });
-    capabilities.chain(too_old).collect()
+    capabilities.chain(too_old).map(|why| ReasonKind::Unmet.skip(why)).collect()
 }

@@ -13,7 +13,7 @@ use recoup_model::{
     humanize::count,
     plan::{Plan, selects},
     record::event::Event,
-    result::{RunResult, Verdict},
+    result::{RunResult, Selection},
 };
 use recoup_runner::{Prepared, Run, Runner};
 
@@ -25,7 +25,7 @@ use self::{
 use super::launch;
 use crate::{
     args,
-    exit::{CliError, Exit, Printed, explain},
+    exit::{Exit, Printed, explain},
     input::{baseline, prediction::predict_from_defaults, select::select, shard},
     output::{
         describe::durations,
@@ -38,21 +38,34 @@ pub fn run(args: &args::Run) -> Result<Exit> {
     if let Some(image) = &args.in_container {
         match super::container::replace_process(image, &args.options.runs.dir)? {}
     }
-    let (results, named) = match &args.rerun_failed {
+    let results: RunResult = match &args.rerun_failed {
         Some(earlier) => {
             let Some(rerun) = Rerun::select(args, earlier.as_deref())? else { return Ok(Exit::Passed) };
-            let ids = rerun.ids();
-            (run_selection(&rerun.args, rerun.plans, None, &rerun.clusters)?, ids)
+            let selection = Selection { names: rerun.ids(), questions: Vec::new() };
+            run_selection(&rerun.args, rerun.plans, Some(selection), None, &rerun.clusters)?
         }
         None => {
             let (plans, quick_set) = choose(args, true)?;
-            (run_selection(args, plans, quick_set, &[])?, args.selection.suites.clone())
+            let selection: Option<Selection> = selection(args, &plans);
+            run_selection(args, plans, selection, quick_set, &[])?
         }
     };
-    if results.verdict() == Verdict::Pass {
-        check_named_ones_ran(&named, &results)?;
+    Ok(Exit::of_verdict(results.verdict))
+}
+
+/// What the arguments ask for. `None` for `--disrupt` without a selection, which asks for whatever can run.
+fn selection(args: &args::Run, plans: &[Plan]) -> Option<Selection> {
+    let args::Selection { suites, smoke } = &args.selection;
+    if suites.is_empty() {
+        return (args.all || *smoke || args.options.disrupt.is_none()).then(Selection::default);
     }
-    Ok(Exit::of_verdict(results.verdict()))
+    // An experiment from a file counts as named.
+    let name = |plan: &Plan| {
+        let prefixes: Vec<String> = suites.iter().filter(|name| selects(name, &plan.id)).cloned().collect();
+        if prefixes.is_empty() { vec![plan.id.clone()] } else { prefixes }
+    };
+    let names: BTreeSet<String> = plans.iter().flat_map(name).collect();
+    Some(Selection { names: names.into_iter().collect(), questions: Vec::new() })
 }
 
 /// Runs the selected experiments, and suggests the next step. For a rerun, `earlier` has the clusters of the
@@ -60,6 +73,7 @@ pub fn run(args: &args::Run) -> Result<Exit> {
 fn run_selection(
     args: &args::Run,
     plans: Vec<Plan>,
+    selection: Option<Selection>,
     note: Option<String>,
     earlier: &[Fingerprint],
 ) -> Result<RunResult> {
@@ -69,6 +83,9 @@ fn run_selection(
     note.iter().for_each(|text| say(text));
     let saved = SavedOptions::of(args, runner.selected().kind.simulated());
     let (dir, results) = run_plans(&runner, &plans, listener(earlier.to_vec()), |run| {
+        if let Some(selection) = selection {
+            run.recorder().record(Event::Selected { selection });
+        }
         if let Some(shard) = args.shard {
             run.recorder().record(Event::Sharded { shard });
         }
@@ -81,7 +98,7 @@ fn run_selection(
     for warning in results.clusters.iter().filter_map(|cluster| version_warning(earlier, cluster)) {
         say(&warning);
     }
-    if results.experiments.iter().any(needs_rerun) {
+    if results.experiments.iter().any(|result| needs_rerun(&results, result)) {
         say(&format!("To rerun what did not pass: {}", rerun::command(args, &dir)));
     }
     Ok(results)
@@ -169,32 +186,6 @@ pub fn run_plans(
     ended?
 }
 
-/// Returns an error if an explicitly selected experiment or group was skipped entirely, so that the run
-/// cannot pass without testing it.
-fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), CliError> {
-    let all = &results.experiments;
-    let ran: BTreeSet<&str> =
-        all.iter().filter(|one| one.verdict != Verdict::Skipped).map(|one| one.id.as_str()).collect();
-    let mut untested: BTreeSet<&str> = BTreeSet::new();
-    for one in all.iter().filter(|one| !named.is_empty() && !ran.contains(one.id.as_str())) {
-        let groups: Vec<&str> =
-            named.iter().map(String::as_str).filter(|name| selects(name, &one.id)).collect();
-        if groups.is_empty() {
-            untested.insert(&one.id);
-        }
-        untested.extend(groups.into_iter().filter(|name| !ran.iter().any(|id| selects(name, id))));
-    }
-    if untested.is_empty() {
-        return Ok(());
-    }
-    let message = format!("selected, but skipped: {}", Vec::from_iter(untested).join(", "));
-    Err(CliError::new(
-        Exit::Inconclusive,
-        message,
-        "meet the requirements listed above, or do not select these experiments",
-    ))
-}
-
 /// Writes the reports, cleans up, and prints the results. `ran` is the result of running the experiments.
 pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Result<(PathBuf, RunResult)> {
     let dir = run.dir().to_owned();
@@ -225,7 +216,7 @@ pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Re
 fn without_cause(mut results: RunResult, cause: Option<&str>) -> RunResult {
     if let Some(cause) = cause.and_then(|cause| cause.lines().next()) {
         let reasons = results.experiments.iter_mut().flat_map(|experiment| &mut experiment.reasons);
-        reasons.for_each(|reason| *reason = reason.replace(cause, "see the error above"));
+        reasons.for_each(|reason| reason.text = reason.text.replace(cause, "see the error above"));
     }
     results
 }

@@ -5,12 +5,11 @@ use std::{collections::BTreeSet, path::Path};
 use anyhow::{Result, bail};
 use recoup_clusters::kind::Versions;
 use recoup_model::{
-    acceptance::FAIL_FAST_PREFIX,
     cluster::topology::{Fingerprint, ProviderKind},
     humanize::count,
     plan::{Plan, builtin::with_unsafe},
     remedy::{Remedy, command_line},
-    result::{ExperimentResult, RunResult, Verdict, former_reasons::UNRECOVERED_PREFIX},
+    result::{ExperimentResult, ReasonKind, RunResult, UntestedKind, Verdict},
 };
 
 use super::{choose, saved_options::SavedOptions};
@@ -47,7 +46,7 @@ impl Rerun {
             reject_other_commands(&earlier)?;
         }
         let failed: Vec<&ExperimentResult> =
-            earlier.experiments.iter().filter(|result| needs_rerun(result)).collect();
+            earlier.experiments.iter().filter(|result| needs_rerun(&earlier, result)).collect();
         if failed.is_empty() {
             require_a_pass(&earlier)?;
             tell(&format!(
@@ -105,16 +104,16 @@ impl Rerun {
     }
 }
 
-/// Whether an experiment failed, was inconclusive, or was skipped because the run stopped at a failure.
-/// Experiments that an interrupted run did not finish are inconclusive.
-pub fn needs_rerun(result: &ExperimentResult) -> bool {
+/// Whether an experiment failed or was inconclusive, or was skipped although the run needs its result.
+pub fn needs_rerun(run: &RunResult, result: &ExperimentResult) -> bool {
+    let mut required =
+        run.untested.iter().filter(|untested| untested.required && untested.kind == UntestedKind::Experiment);
     match result.verdict {
         Verdict::Pass => false,
         Verdict::Fail | Verdict::Inconclusive => true,
-        Verdict::Skipped => result
-            .reasons
-            .iter()
-            .any(|reason| reason.starts_with(FAIL_FAST_PREFIX) || reason.starts_with(UNRECOVERED_PREFIX)),
+        Verdict::Skipped => {
+            result.has_reason(ReasonKind::LeftOut) || required.any(|untested| untested.subject == result.id)
+        }
     }
 }
 
@@ -159,12 +158,13 @@ fn reject_other_commands(run: &RunResult) -> Result<(), CliError> {
     ))
 }
 
-/// A run that tested nothing has no failures, but must not turn into a success when a CI job reruns it.
+/// A run may lack a result without having a failed experiment, and must not turn into a success when a CI job reruns it.
 fn require_a_pass(run: &RunResult) -> Result<(), CliError> {
-    if run.experiments.iter().any(|result| result.verdict == Verdict::Pass) {
+    if run.verdict == Verdict::Pass {
         return Ok(());
     }
-    let message = format!("nothing to rerun: run {} did not execute any experiment", run.run);
+    let message =
+        format!("nothing to rerun: no experiment failed in run {}, but the run did not pass", run.run);
     Err(CliError::new(
         Exit::Inconclusive,
         message,
@@ -236,8 +236,8 @@ mod tests {
 
     #[test]
     fn a_run_that_skipped_everything_is_neither_rerun_nor_a_success() {
-        let skipped = ExperimentResult { verdict: Verdict::Skipped, ..ExperimentResult::default() };
-        assert!(!needs_rerun(&skipped));
+        let skipped = ExperimentResult::new("", Verdict::Skipped);
+        assert!(!needs_rerun(&RunResult::default(), &skipped));
         assert!(require_a_pass(&RunResult { experiments: vec![skipped], ..RunResult::default() }).is_err());
     }
 
@@ -245,7 +245,8 @@ mod tests {
     fn a_run_without_saved_options_still_requires_its_application() {
         let verdicts =
             AppVerdicts { app: "shop".to_owned(), cluster: Verdict::Pass, application: Verdict::Fail };
-        let result = ExperimentResult { verdicts: Some(verdicts), ..ExperimentResult::default() };
+        let mut result = ExperimentResult::default();
+        result.verdicts = Some(verdicts);
         let run = RunResult { experiments: vec![result], ..RunResult::default() };
         let apply = |flags: &str| infer_options(&run).apply(&mut args::Run::from_flags(flags));
         assert!(apply("").unwrap_err().to_string().contains("--app"));

@@ -9,7 +9,7 @@ use std::{
 };
 
 use recoup_engine::Listener;
-use recoup_model::record::event::Event;
+use recoup_model::record::event::{Activity, Event};
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
 
@@ -56,10 +56,9 @@ impl JobProgress {
                 self.say(&progress::cluster_ready(fingerprint));
             }
             Event::ExperimentStarted { .. } => is_quiet.store(true, Ordering::Relaxed),
-            Event::ClusterProgress { message } => {
-                let is_of_start = !is_quiet.load(Ordering::Relaxed)
-                    && !["learn/", "explore/"].iter().any(|id| message.starts_with(id));
-                if is_of_start || message.starts_with("application: ") {
+            Event::ClusterProgress { message, about } => {
+                let is_of_start: bool = !is_quiet.load(Ordering::Relaxed) && *about != Activity::Preparation;
+                if is_of_start || *about == Activity::Application {
                     self.say(&join_lines(message));
                 }
             }

@@ -6,7 +6,8 @@ use std::{collections::BTreeSet, path::Path};
 use recoup_engine::reader::Reading;
 use recoup_model::{
     acceptance::Answer,
-    result::{ExperimentResult, RunResult},
+    result::{ExperimentResult, RunResult, Verdict},
+    upgrade::LAST_WITHOUT_VERDICT,
 };
 
 /// How a file relates to the record.
@@ -37,18 +38,28 @@ pub fn results(reported: &RunResult, reading: &Reading) -> (Agreement, RunResult
 }
 
 fn compare_run(reported: &RunResult, known: &RunResult) -> Agreement {
-    // Ignore statistics here, because this version computes them when it reads the record.
+    // Ignore statistics and the conclusion here, because this version computes them when it reads the record.
     let head = |run: &RunResult| RunResult {
         format: 0,
         experiments: Vec::new(),
         repetitions: Vec::new(),
         overhead: None,
+        verdict: Verdict::default(),
+        selection: None,
+        untested: Vec::new(),
+        availability: Vec::new(),
+        answers: Vec::new(),
         ..run.clone()
     };
     if head(reported) != head(known) || reported.experiments.len() != known.experiments.len() {
         return Agreement::Contradicts;
     }
-    let computed = reported.repetitions == known.repetitions && reported.overhead == known.overhead;
+    let is_concluded_alike: bool = reported.format <= LAST_WITHOUT_VERDICT
+        || (reported.verdict, &reported.answers, &reported.untested, &reported.availability)
+            == (known.verdict, &known.answers, &known.untested, &known.availability);
+    let computed = is_concluded_alike
+        && reported.repetitions == known.repetitions
+        && reported.overhead == known.overhead;
     let experiments = reported.experiments.iter().zip(&known.experiments);
     let experiments = experiments.map(|(reported, known)| compare_experiment(reported, known));
     experiments.fold(if computed { Agreement::Agrees } else { Agreement::Unknown }, Agreement::max)
@@ -57,7 +68,6 @@ fn compare_run(reported: &RunResult, known: &RunResult) -> Agreement {
 fn compare_experiment(reported: &ExperimentResult, known: &ExperimentResult) -> Agreement {
     // Versions differ in which details they omit from `results.json`.
     let mut known = known.clone();
-    known.grounds.retain(|_| !reported.grounds.is_empty());
     known.metrics.retain(|metric| metric.moved || reported.metrics.contains(metric));
     for (reported, known) in reported.streams.iter().zip(&mut known.streams) {
         let is_detail =
@@ -147,7 +157,7 @@ fn subjects(text: &str) -> Vec<&str> {
 
 /// The [`Answer`] to each acceptance question in a table, in order.
 fn answers(text: &str, open: &str, close: &str) -> Vec<Answer> {
-    let all = [Answer::Yes, Answer::No, Answer::Unclear, Answer::NotTestable];
+    let all = [Answer::Yes, Answer::No, Answer::Unclear, Answer::PartlyTested, Answer::NotTestable];
     let cells = all.map(|answer| (format!("{answer}{close}"), answer));
     let answer =
         |rest: &str| cells.iter().find(|(cell, _)| rest.starts_with(cell)).map(|(_, answer)| *answer);

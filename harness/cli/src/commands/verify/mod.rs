@@ -13,11 +13,12 @@ use recoup_model::{
     acceptance::{self, AcceptanceFile},
     result::{ExperimentResult, RunResult},
     trials::repetition::group,
+    upgrade::{LAST_WITHOUT_VERDICT, restore_former_verdict},
 };
 
 use self::consistency::Agreement;
 use crate::{
-    commands::accept::{QUESTIONS, RESULTS, SUMS, derive_files, sums},
+    commands::accept::{QUESTIONS, RESULTS, SUMS, ask, derive_files, sums},
     exit::{CliError, Exit},
     output::{describe::join_lines, print},
 };
@@ -77,9 +78,11 @@ pub fn verify(dir: &Path) -> Result<Exit> {
     }
     let intact = found.changed.is_empty();
     // Pass the file itself. Given a directory, the reader would prefer an uncompressed record.
-    let reading = read_run(&dir.join(EVENTS), true)?;
-    let maker = &reading.judged.recoup;
+    let mut reading = read_run(&dir.join(EVENTS), true)?;
     let file = read_questions(dir, &reading.judged)?;
+    ask(&file, &mut reading.recorded);
+    ask(&file, &mut reading.judged);
+    let maker = &reading.judged.recoup;
     compare_files(dir, &file, &reading, &mut found)?;
     if reading.judged.incomplete {
         found.open.push("the record is incomplete".to_owned());
@@ -101,8 +104,7 @@ pub fn verify(dir: &Path) -> Result<Exit> {
                 found.worded_differently.join(", ")
             );
         }
-        let answers = file.spec.answer(&reading.judged.experiments);
-        let answers = group(answers.iter().map(|one| (one.answer, ())));
+        let answers = group(reading.judged.answers.iter().map(|one| (one.answer, ())));
         let answers: Vec<String> =
             answers.iter().map(|(answer, all)| format!("{} {answer}", all.len())).collect();
         let simulated = if reading.judged.simulated { "SIMULATED " } else { "" };
@@ -203,12 +205,23 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
     let is_own = reading.judged.recoup == VERSION;
     let reported = read(RESULTS)?.and_then(|bytes| serde_json::from_slice::<RunResult>(&bytes).ok());
     // The record has the results as the other version judged them.
-    let (of_results, basis) = match &reported {
+    let (of_results, mut basis) = match &reported {
         Some(reported) if !is_own => consistency::results(reported, reading),
         _ => (Agreement::Contradicts, reading.judged.clone()),
     };
+    if !is_own && reported.as_ref().is_none_or(|reported| reported.format <= LAST_WITHOUT_VERDICT) {
+        restore_former_verdict(&mut basis);
+    }
     if of_results != Agreement::Contradicts {
         found.corrected = compare_verdicts(&basis, &reading.judged);
+        let answers =
+            basis.answers.iter().zip(&reading.judged.answers).filter(|(then, now)| then.answer != now.answer);
+        found.corrected.extend(answers.map(|(then, now)| {
+            format!(
+                "README.md has {} for {:?}, and the record gives {}",
+                then.answer, then.question.question, now.answer
+            )
+        }));
     }
     let derived = derive_files(file, &basis)?;
     for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {

@@ -135,7 +135,7 @@ impl Watch<'_> {
         if let Some((webhook, cluster)) = self.webhook.as_ref().zip(changed) {
             webhook.send(json!({
                 "text": format!("recoup on {cluster}: {line}"), "cluster": cluster, "experiment": result.id,
-                "verdict": result.verdict, "reasons": result.reasons, "simulated": result.simulated,
+                "verdict": result.verdict, "reasons": result.reason_texts(), "simulated": result.simulated,
                 "time": self.now().to_string(), "report": report,
             }));
         }

@@ -14,8 +14,9 @@ use recoup_clusters::{Cluster, ClusterError};
 use recoup_engine::{EngineError, Listener, RemoteControl, undo_log};
 use recoup_model::{
     objective::RoundOutcome,
+    plan::selects,
     record::event::{Event, Phase},
-    result::{ExperimentResult, Verdict},
+    result::{ExperimentResult, ReasonKind, Topic, Verdict},
 };
 use recoup_runner::{Prepared, Run, RunnerError};
 use tokio::time::sleep;
@@ -83,11 +84,7 @@ impl Watch<'_> {
         self.metrics.streams.begin(&[]);
         let run = finished.recorded.take().filter(|_| cluster.is_some());
         if let Some((run, cluster)) = run.as_ref().zip(cluster) {
-            let unrecorded = || ExperimentResult {
-                id: plan.id.clone(),
-                verdict: Verdict::Inconclusive,
-                ..Default::default()
-            };
+            let unrecorded = || ExperimentResult::new(&plan.id, Verdict::Inconclusive);
             let result = run.experiments.last().cloned().unwrap_or_else(unrecorded);
             let is_aborted = matches!(error, Some(EngineError::Interrupted));
             let ending =
@@ -140,7 +137,7 @@ impl Watch<'_> {
                 Event::PhaseStarted { phase: Phase::Cleanup } => streams.begin(&[]),
                 Event::ClusterReady { .. } => is_connected.store(true, Relaxed),
                 // Messages about creating a cluster, or about undoing the faults of a killed round.
-                Event::ClusterProgress { message } | Event::Note { message }
+                Event::ClusterProgress { message, .. } | Event::Note { message }
                     if !is_connected.load(Relaxed) && !is_verbose() =>
                 {
                     status.say_once(message);
@@ -246,12 +243,16 @@ impl Watch<'_> {
 
     /// Why the engine did not begin an experiment.
     fn unready(&self, result: &ExperimentResult) -> Suspension {
-        let why = result.reasons.join("; ");
-        let is_guard = self
+        let why: String = result.explanation();
+        let is_about = |name: &String, topic: &Topic| {
+            let is_unsteady: bool = matches!(topic.kind, ReasonKind::Unsteady | ReasonKind::LostAttempts);
+            *topic == Topic::broken_stream(name) || is_unsteady && selects(name, &topic.subject)
+        };
+        let is_guard: bool = self
             .guards
             .streams
             .keys()
-            .any(|name| [' ', '/'].iter().any(|end| why.contains(&format!("the stream {name}{end}"))));
+            .any(|name| result.reasons.iter().any(|reason| is_about(name, &reason.ground.topic)));
         (if is_guard { Reason::Stream } else { Reason::Unready })
             .because(format!("{} cannot start: {why}", result.id))
     }
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn only_a_guard_that_saw_a_failure_during_the_steps_makes_a_bad_round() {
-        let result = ExperimentResult { verdict: Verdict::Inconclusive, ..ExperimentResult::default() };
+        let result = ExperimentResult::new("", Verdict::Inconclusive);
         let objective: recoup_model::objective::Objective = "99% within 30s over 1h".parse().unwrap();
         let met = |began, guard| objective.is_met_by(ending_of(&result, began, true, Some(guard)), &result);
         assert_eq!([met(true, Reason::Stream), met(true, Reason::Query)], [Some(false); 2]);

@@ -198,12 +198,7 @@ mod tests {
         use Verdict::{Fail, Inconclusive, Pass};
         let mut state = State::default();
         let changes = [Pass, Fail, Inconclusive, Fail, Pass, Inconclusive, Pass].map(|verdict| {
-            state.count(
-                RoundOutcome::Inconclusive,
-                &ExperimentResult { verdict, ..ExperimentResult::default() },
-                &[],
-                7,
-            )
+            state.count(RoundOutcome::Inconclusive, &ExperimentResult::new("", verdict), &[], 7)
         });
         assert_eq!(changes, [false, true, false, false, true, false, false]);
     }

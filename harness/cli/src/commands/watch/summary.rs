@@ -177,16 +177,15 @@ mod tests {
         let (objective, verdict): (Objective, _) = ("50% over 1h".parse().unwrap(), Verdict::Fail);
         window.add(&objective, 0, true);
         let met = [(&objective, window.standing(&objective, 0))];
-        let mut result = ExperimentResult { id: plans[0].id.clone(), verdict, ..ExperimentResult::default() };
+        let mut result = ExperimentResult::new(&plans[0].id, verdict);
         tally.add(RoundOutcome::Fail, &result);
         assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Pass);
-        result.invariants.push(AssertionResult {
-            name: "writes".into(),
+        result.invariants.push(AssertionResult::new(
+            recoup_model::upgrade::topic("writes"),
             verdict,
-            cause: None,
-            detail: String::new(),
-            measure: None,
-        });
+            String::new(),
+            None,
+        ));
         tally.add(RoundOutcome::Fail, &result);
         assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Fail);
     }

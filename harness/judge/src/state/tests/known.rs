@@ -203,8 +203,11 @@ fn a_record_of_format_13_gets_the_current_limits_and_keeps_the_users_issues() {
     plan.state.known_issues.iter_mut().for_each(|issue| issue.max_duration = None);
     let own = plan.state.known_issues[0].clone();
     plan.state.known_issues.insert(0, own.clone());
-    assert_eq!(plan.as_of(13).state.known_issues, [&[own], known_issues::builtin()].concat());
-    assert_eq!(plan.as_of(14), plan);
+    assert_eq!(
+        recoup_model::upgrade::plan(&plan, 13).state.known_issues,
+        [&[own], known_issues::builtin()].concat()
+    );
+    assert_eq!(recoup_model::upgrade::plan(&plan, 14), plan);
 }
 
 #[test]
@@ -227,7 +230,7 @@ fn a_control_plane_issue_ignores_the_pods_kubelet_and_restarts() {
 #[test]
 fn an_incomplete_experiment_does_not_say_that_an_issue_is_gone() {
     let mut control = readiness_flip("recoup-canaries", "v1.34.3");
-    (control.timeline.plan.id, control.timeline.aborted) =
-        ("state/kubelet/restart".into(), Some(String::new()));
+    control.timeline.plan.id = "state/kubelet/restart".into();
+    control.timeline.abort("", None);
     assert_eq!(control.judge().result.unwrap().not_reproduced, []);
 }
