@@ -18,7 +18,8 @@ use crate::{
 
 const WIDTH: f64 = 480.0;
 const HEIGHT: f64 = 150.0;
-const LEFT: f64 = 52.0;
+/// Leaves room for a label such as "12 min 41 s".
+const LEFT: f64 = 76.0;
 const RIGHT: f64 = WIDTH - 10.0;
 const TOP: f64 = 10.0;
 const BOTTOM: f64 = HEIGHT - 22.0;
