@@ -168,6 +168,8 @@ pub(crate) struct Trial {
     pub skip_reason: Option<&'static str>,
     /// The name of the trial's variation, or `None` for the main exercise.
     pub variation: Option<String>,
+    /// For a trial of a variation, the fault without the variation's title.
+    pub bare_fault: Option<String>,
     /// The equivalence class, of which one trial is required. `None` if the trial is never required.
     pub class: Option<String>,
     /// What distinguishes the trial within its class, such as a status code. The required set rotates through
@@ -210,12 +212,13 @@ impl Trial {
             aftermath: None,
             skip_reason: None,
             variation: None,
+            bare_fault: None,
         }
     }
 
     /// The fault, without the title of its variation.
     pub fn injected(&self) -> &str {
-        self.fault.split_once(", when ").map_or(&self.fault, |(fault, _)| fault)
+        self.bare_fault.as_ref().unwrap_or(&self.fault)
     }
 
     /// The estimated duration of the trial if it passes.

@@ -51,7 +51,6 @@ pub fn bug_report(investigation: &Investigation, context: &ReportContext<'_>) ->
     let ReportContext { finding, cluster, .. } = context;
     let title =
         failure.violation.as_ref().map_or(name.clone(), |one| format!("{}: {}", one.object, one.message));
-    let title = title.split(" (for at least").next().unwrap_or_default();
     let mut out = format!(
         "# {title} ({})\n\n## What happened?\n\n{}.\n\n{}\n\n",
         smallest.title(),

@@ -158,6 +158,7 @@ pub(crate) fn trials_of_variation(
             trial.class = None;
         }
         trial.name = format!("{}-{}", variation.name, trial.name);
+        trial.bare_fault = Some(trial.fault.clone());
         trial.fault = format!("{}, when {}", trial.fault, variation.title);
         trial.variation = Some(variation.name.clone());
         for part in &mut trial.parts {

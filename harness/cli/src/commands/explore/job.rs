@@ -61,8 +61,7 @@ impl<'e> ExploreJob<'e> {
         let plan = explorer.prepare(task).await?;
         let result = match explorer.run_task(run, task, &plan).await {
             Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
-                // The rest of the message is advice on how to repair the cluster.
-                explorer.provide_cluster(run, error.to_string().split("; ").next()).await?;
+                explorer.provide_cluster(run, Some(&error.to_string())).await?;
                 explorer.run_task(run, task, &plan).await?
             }
             result => result?,
