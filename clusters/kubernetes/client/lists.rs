@@ -20,7 +20,9 @@ pub const PAGE: u32 = 500;
 struct List<T> {
     #[serde(default)]
     metadata: Position,
-    items: Vec<T>,
+    /// An empty list of metadata has `null` here. A response without the key is not a list.
+    #[serde(deserialize_with = "Option::deserialize", bound = "T: Deserialize<'de>")]
+    items: Option<Vec<T>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -70,7 +72,7 @@ impl Server {
         path: impl Into<String>,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        Ok(self.read::<List<T>>(path, limit).await?.items)
+        Ok(self.read::<List<T>>(path, limit).await?.items.unwrap_or_default())
     }
 
     async fn read_pages<T: DeserializeOwned>(
@@ -86,7 +88,7 @@ impl Server {
             async move {
                 let page: List<T> =
                     parse(&self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?)?;
-                Ok((page.items, page.metadata.next))
+                Ok((page.items.unwrap_or_default(), page.metadata.next))
             }
         })
         .await

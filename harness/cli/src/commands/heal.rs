@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::{
     args,
-    exit::{CliError, Exit},
+    exit::{CliError, Exit, with_causes},
     output::advise,
 };
 
@@ -97,7 +97,7 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
                 ));
             }
             Ok(None) => {}
-            Err(error) => unchecked.push(format!("{error:#}")),
+            Err(error) => unchecked.push(with_causes(&error)),
         }
     }
     text.extend(unchecked.iter().map(|why| format!("not checked: {why}\n")));

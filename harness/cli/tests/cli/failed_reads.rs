@@ -158,6 +158,11 @@ fn heal_reports_a_node_that_is_off_in_the_current_context() {
         code == 8 && said.contains("on n0") && said.contains("`recoup heal --context theirs`"),
         "{code}: {said}"
     );
+    let (_, said) = against("heal", |path| match path.contains("/configmaps") {
+        true => ("200 OK", r#"{"kind": "PartialObjectMetadataList", "items": null}"#),
+        false => cluster(path, 0),
+    });
+    assert!(said.contains("no undo log lists anything") && !said.contains("context theirs"), "{said}");
     let (code, said) = against("heal", |_| FORBIDDEN);
     assert!(code == 3 && said.contains("not checked: the current context theirs"), "{code}: {said}");
 }
