@@ -66,7 +66,8 @@ fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
 /// Returns the reason if the experiment needs an option that the run does not have.
 pub fn missing_release(plan: &Plan) -> Option<Reason> {
     let why: &str = "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO";
-    plan.lacks_release().then(|| ReasonKind::Unmet.skip(why))
+    // The option is how a user asks for an upgrade, so `--all` passes without it.
+    plan.lacks_release().then(|| ReasonKind::Consent.skip(why))
 }
 
 /// Returns a reason for each requirement of the experiment that this cluster does not meet, regardless of its risks.
@@ -216,4 +217,30 @@ pub(crate) fn unobserved_stream(
         None => existing::unmatched_pattern(plan, cluster)?,
     };
     Some(missing + &found.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{
+        plan::builtin::builtin,
+        result::{ExperimentResult, RunResult, Selection, Verdict},
+    };
+
+    use super::*;
+
+    #[test]
+    fn an_upgrade_without_a_release_is_missing_only_if_it_is_named() {
+        let plans = builtin().unwrap();
+        let (plan, reason) = plans.iter().find_map(|plan| Some((plan, missing_release(plan)?))).unwrap();
+        let mut skipped = ExperimentResult::because(reason);
+        skipped.id.clone_from(&plan.id);
+        let verdicts = [vec![], vec!["upgrade".to_owned()]].map(|names| {
+            let experiments = vec![ExperimentResult::new("other", Verdict::Pass), skipped.clone()];
+            let selection = Some(Selection { names, questions: Vec::new() });
+            let mut run = RunResult { experiments, selection, ..RunResult::default() };
+            recoup_judge::conclude(&mut run);
+            run.verdict
+        });
+        assert_eq!(verdicts, [Verdict::Pass, Verdict::Inconclusive]);
+    }
 }

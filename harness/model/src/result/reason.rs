@@ -110,7 +110,7 @@ pub enum ReasonKind {
     Recovers,
     /// The control plane would not survive the fault, so recoup did not inject it.
     Quorum,
-    /// The experiment was skipped, because the user has not allowed what it does to the cluster.
+    /// The experiment was skipped, because the user has not allowed or asked for what it does to the cluster.
     Consent,
     /// The experiment was skipped, because the cluster does not have what it disrupts, such as a worker.
     Inapplicable,
