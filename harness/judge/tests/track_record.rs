@@ -121,6 +121,7 @@ fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issu
     let listed = section.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit('`').next());
     let listed = BTreeSet::from_iter(listed.map(str::to_owned));
     assert!(listed.len() == 6 && listed.is_subset(&replayed), "{listed:?}");
+    assert_eq!(replayed.len(), 18, "{replayed:?}");
     assert!(!page.contains("namespace-order-after-error"), "this finding is withheld");
 }
 
