@@ -1,5 +1,5 @@
-//! Upgrades what earlier releases have stored. They kept some facts only as text, so this is the only module that
-//! derives data from recoup's own messages.
+//! Upgrades what earlier releases have stored. They kept some facts only as text, so this module derives
+//! them from recoup's own messages.
 
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
