@@ -338,9 +338,10 @@ impl LiveJudge {
         let unmet: Vec<Reason> = unmet.collect();
         decide(&mut result, timeline, state.reasons, unmet, &mut attribution);
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
-        let unmeasured = unmeasured(&result, timeline)
-            .or_else(|| precondition::silenced(timeline))
-            .filter(|_| result.verdict == Verdict::Pass);
+        let unmeasured: Option<String> = match result.verdict {
+            Verdict::Pass => unmeasured(&result, timeline).or_else(|| precondition::silenced(timeline)),
+            _ => None,
+        };
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
             result.add(ReasonKind::Unmeasured.of("").spoiled(reason));
         }

@@ -8,7 +8,7 @@ use recoup_model::{
     humanize::count,
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
-    trials::repetition::{by_id, group},
+    trials::repetition::{by_id, distinct, group},
 };
 
 use crate::{
@@ -156,8 +156,8 @@ fn explanations(run: &RunResult, one: &Answered) -> Vec<String> {
 /// The first reason for which each experiment of a question was skipped, without duplicates.
 fn skip_reasons(run: &RunResult, answered: &Answered) -> Vec<String> {
     let skipped = results(run, answered).filter(|result| result.verdict == Verdict::Skipped);
-    let reasons = group(skipped.filter_map(|result| Some((&result.reasons.first()?.text, ()))));
-    reasons.into_iter().map(|(reason, _)| sentence(reason)).collect()
+    let reasons: Vec<&String> = distinct(skipped.filter_map(|result| Some(&result.reasons.first()?.text)));
+    reasons.into_iter().map(|reason| sentence(reason)).collect()
 }
 
 /// The question's `needs` text, if some of its experiments could not run.

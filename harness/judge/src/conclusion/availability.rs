@@ -14,7 +14,7 @@ use recoup_model::{
         },
         coverage::{Coverage, RiskResult, RiskStatus},
     },
-    trials::repetition::group,
+    trials::repetition::{distinct, group},
 };
 
 use super::{row::RowResults, untested::decides};
@@ -48,10 +48,6 @@ pub(super) fn judge(run: &RunResult) -> (Vec<Availability>, Vec<Untested>) {
         ClusterResults::new(run, equal[0], results.collect()).judge(run, &mut untested)
     });
     (judged.collect(), untested)
-}
-
-fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
-    group(items.map(|item| (item, ()))).into_iter().map(|(item, _)| item).collect()
 }
 
 impl<'r> ClusterResults<'r> {

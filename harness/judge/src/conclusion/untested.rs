@@ -4,7 +4,7 @@ use recoup_model::{
     acceptance::Level,
     plan::selects,
     result::{ExperimentResult, ReasonKind, RunResult, Selection, Untested, UntestedKind, Verdict},
-    trials::repetition::group,
+    trials::repetition::distinct,
 };
 
 /// One entry for each experiment and reason.
@@ -16,10 +16,7 @@ pub(super) fn experiments(run: &RunResult) -> Vec<Untested> {
     let parts = run.experiments.iter().flat_map(|result| {
         result.untested.iter().map(|what| Untested::new(UntestedKind::Part, &result.id, what.clone(), false))
     });
-    group(skipped.chain(parts).map(|untested| (untested, ())))
-        .into_iter()
-        .map(|(untested, _)| untested)
-        .collect()
+    distinct(skipped.chain(parts))
 }
 
 /// Whether the experiment with this ID can affect the verdict. With questions, only those of the level `must` do.

@@ -1,6 +1,4 @@
-use std::{net::SocketAddr, time::Duration};
-
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

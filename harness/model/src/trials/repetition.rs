@@ -38,6 +38,11 @@ pub fn group<K: PartialEq, T>(items: impl Iterator<Item = (K, T)>) -> Vec<(K, Ve
     groups
 }
 
+/// Each item once, in the order of first appearance.
+pub fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    group(items.map(|item| (item, ()))).into_iter().map(|(item, _)| item).collect()
+}
+
 /// The seed of one repetition. It depends only on the run's seed, the experiment id and the repetition's
 /// number, so selecting other experiments does not change it.
 pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {

@@ -7,7 +7,7 @@ use recoup_model::{
         availability::{Availability, Explanation, Origin},
         coverage::{FunctionOutage, OutagePhase},
     },
-    trials::repetition::group,
+    trials::repetition::{distinct, group},
 };
 
 use super::names;
@@ -69,7 +69,7 @@ fn fix(found: &Availability, Explanation { origin, failures, error, components }
                     false => when(&failure.experiment, failure.phase),
                 }
             });
-            let times = group(times.map(|time| (time, ()))).into_iter().map(|(time, _)| time);
+            let times: Vec<String> = distinct(times);
             let hint: Option<String> = (!kubelets_use.is_empty()).then(|| {
                 format!(
                     "The API worked meanwhile, so these kubelets probably reach it only through {}. Point `server` in their \
