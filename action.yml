@@ -91,16 +91,13 @@ runs:
         SHARD: ${{ inputs.shard }}
         FAIL_ON: ${{ inputs.fail-on }}
       run: '"$GITHUB_ACTION_PATH/scripts/github-run"'
-    - name: node logs
-      if: failure()
-      shell: bash
-      run: |
-        for name in $(kind get clusters); do
-          kind export logs --name "$name" "recoup-runs/logs/$name" || true
-        done
     - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       if: always()
       with:
         name: ${{ inputs.name }}
-        path: recoup-runs
+        # An undo log may hold a deleted Secret.
+        path: |
+          recoup-runs
+          !recoup-runs/**/ledger.jsonl
+          !recoup-runs/*.kubeconfig
         if-no-files-found: warn

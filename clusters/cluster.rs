@@ -7,10 +7,12 @@ use recoup_model::{
     action::{ActionReport, Capability},
     actions::DriverAction,
     cluster::{
+        accepted_risks::AcceptedRisk,
         application::Scope,
         configuration::Configuration,
         discovery::Discovery,
         function::ClusterFunction,
+        inventory::Inventory,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         quorum::Voters,
@@ -220,7 +222,12 @@ pub trait Fixtures: Send + Sync {
 
     /// Prepares the `streams` that test these functions, and finds the objects that provide them. The result also
     /// says what is absent, already broken or not measurable. Call this after [`Self::fixture`]. It can take a minute.
-    async fn open_functions(&self, _functions: &[ClusterFunction], _streams: &[Stream]) -> Discovery {
+    async fn open_functions(
+        &self,
+        _functions: &[ClusterFunction],
+        _streams: &[Stream],
+        _accepted: &[AcceptedRisk],
+    ) -> Discovery {
         Discovery::default()
     }
 
@@ -282,9 +289,17 @@ pub trait ClusterHealth: Send + Sync {
     /// kubelet has not restarted since.
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure>;
 
-    /// Finds etcd's voting members. Without access to etcd, only members on the nodes are found.
+    /// Finds etcd's voting members. If neither etcd nor one of its pods can be asked, only members on the nodes are found.
     async fn voters(&self) -> Voters {
         Voters::default()
+    }
+
+    /// Reads what the guards protect. This takes as long as listing all pods.
+    ///
+    /// # Errors
+    /// If a list fails, because an incomplete inventory would protect too little.
+    async fn inventory(&self) -> Result<Inventory, ClusterError> {
+        Ok(Inventory::default())
     }
 
     /// Reads etcd's member list from the first member that responds.

@@ -74,6 +74,13 @@ pub enum ClusterError {
          that host on again and stops; correct the host of {node} in {driver}"
     )]
     WrongHost { node: String, sign: &'static str, driver: String },
+    /// An undo was written for another cluster than the one that has its name now.
+    #[error(
+        "it belongs to another cluster with the context name {cluster:?}{}: run `{} --kubeconfig FILE` with that cluster's kubeconfig",
+        server.as_ref().map(|server| format!(" ({server})")).unwrap_or_default(),
+        Remedy::HealContext(cluster.to_owned())
+    )]
+    OtherCluster { cluster: String, server: Option<String> },
     #[error("there is no cluster {0:?}")]
     NoSuchCluster(String),
     /// An earlier experiment left changes on the cluster's nodes, which would invalidate new measurements.

@@ -29,6 +29,7 @@ mod docker;
 pub mod driver;
 mod error;
 pub mod existing;
+mod identity;
 pub mod kind;
 pub mod kind_config;
 pub mod kubernetes;
@@ -50,6 +51,7 @@ pub use cluster::{
     WriteHistory,
 };
 pub use error::ClusterError;
+pub use identity::ClusterIdentity;
 pub use kubernetes::noting_resends;
 pub use load::{LOAD_SETUP_TIMEOUT, LoadGenerator, LoadRequest, LoadSettings, LoadTarget, ServiceTarget};
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};

@@ -14,10 +14,11 @@ use recoup_model::{
     humanize,
     limits::MANIFEST_BYTES,
     plan::Plan,
+    secrets,
     suite::{API_VERSION, LocalProcess, SetupStep},
     yaml::{self, Problem, SuiteError},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::{
@@ -113,6 +114,10 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
             manifests.extend(parse(&source, &output(&id, &words, programs).await?)?);
         }
         if let Some(helm) = &apply.helm {
+            // Helm's errors quote the values. It also reports a file that cannot be read.
+            let files = helm.values.iter().filter_map(|file| std::fs::read_to_string(file).ok());
+            let values = files.filter_map(|text| yaml::parse::<Value>("", &text).ok());
+            secrets::register_in(values.chain([json!(helm.set)]).collect());
             apply.previewed = match preview(&id, helm, apply.namespace(), programs, &[]).await {
                 Err(error) if WITHOUT_CLUSTER.iter().any(|words| error.output_contains(words)) => Vec::new(),
                 previewed => previewed?,
@@ -123,6 +128,7 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         }
         apply.loaded = Some(manifests);
     }
+    plan.register_secrets();
     Ok(())
 }
 

@@ -2,6 +2,9 @@
 
 use std::fs;
 
+use std::sync::LazyLock;
+
+use k8s_openapi::api::core::v1::Node;
 use recoup_model::record::processors::Processors;
 
 /// A random ID that Linux chooses at each boot. Containers see the ID of their host, so the ID shows whether
@@ -36,6 +39,13 @@ fn sums(text: &str) -> Option<Processors> {
         stolen_ms,
         ..Processors::default()
     })
+}
+
+/// Whether a node has the boot ID of the kernel that runs this process.
+pub fn has_own_kernel(node: &Node) -> bool {
+    static OWN: LazyLock<Option<String>> = LazyLock::new(|| std::fs::read_to_string(BOOT_ID).ok());
+    let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
+    info.zip(OWN.as_ref()).is_some_and(|(info, own)| info.boot_id == own.trim())
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use futures::{FutureExt, future::BoxFuture};
 use recoup_model::cluster::topology::ProviderKind;
 
 use crate::{
-    Cluster, ClusterError, Nodes, Objects, Profile,
+    Cluster, ClusterError, ClusterIdentity, Nodes, Objects, Profile,
     driver::Drivers,
     ownership::{ClusterLock, Holder, NotedUndo},
 };
@@ -192,6 +192,11 @@ pub trait ClusterAccess: Send + Sync {
     /// Returns [`ClusterError::InUse`] with the current holder, or [`ClusterError::NoSuchCluster`].
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError>;
 
+    /// Identifies the cluster that has this name now. Changes nothing. `None` if the name is enough.
+    async fn identity(&self, _cluster: &str) -> Result<Option<ClusterIdentity>, ClusterError> {
+        Ok(None)
+    }
+
     /// Returns the configuration of a `kube::Client` for the cluster.
     async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
         Err(ClusterError::Missing {
@@ -232,8 +237,7 @@ pub trait ClusterRecovery: Send + Sync {
     async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError>;
 
     /// Whether recoup created the cluster, or recorded on it that something is left to undo. The check is
-    /// read-only, and starts nothing on the cluster. Always true for a provider that lists only the user's
-    /// selected cluster.
+    /// read-only, and starts nothing on the cluster.
     async fn has_traces(&self, _cluster: &str) -> Result<bool, ClusterError> {
         Ok(true)
     }

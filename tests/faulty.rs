@@ -15,12 +15,15 @@ use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     actions::{ApiAction, ApiReport, DriverAction},
     cluster::{
+        accepted_risks::AcceptedRisk,
         application::Scope,
         configuration::Configuration,
         discovery::Discovery,
         function::ClusterFunction,
+        inventory::Inventory,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        quorum::Voters,
         risk::Inspection,
         topology::{Fingerprint, ProviderKind},
     },
@@ -90,6 +93,19 @@ pub trait Interceptor: Send + Sync {
     /// See [`Cluster::application`].
     fn application(&self, cluster: &Arc<dyn Cluster>, scope: Scope) -> Option<Arc<dyn Application>> {
         cluster.application(scope)
+    }
+
+    /// See [`ClusterHealth::inventory`].
+    ///
+    /// # Errors
+    /// The wrapped call's error, or an injected one.
+    async fn inventory(&self, cluster: &Arc<dyn Cluster>) -> Result<Inventory, ClusterError> {
+        cluster.inventory().await
+    }
+
+    /// See [`ClusterHealth::voters`].
+    async fn voters(&self, cluster: &Arc<dyn Cluster>) -> Voters {
+        cluster.voters().await
     }
 
     /// See [`Fixtures::closed_workers`].
@@ -282,6 +298,13 @@ impl ClusterAccess for FaultyProvider {
         self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
     }
 
+    async fn identity(
+        &self,
+        cluster: &str,
+    ) -> Result<Option<recoup_clusters::ClusterIdentity>, ClusterError> {
+        self.inner.identity(cluster).await
+    }
+
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
         let inner = self.inner.objects(cluster).await?;
         Ok(Arc::new(FaultyObjects { inner, interceptor: Arc::clone(&self.interceptor) }))
@@ -406,8 +429,13 @@ impl Cluster for Faulty {
 
 #[async_trait]
 impl Fixtures for Faulty {
-    async fn open_functions(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
-        self.inner.open_functions(functions, streams).await
+    async fn open_functions(
+        &self,
+        functions: &[ClusterFunction],
+        streams: &[Stream],
+        accepted: &[AcceptedRisk],
+    ) -> Discovery {
+        self.inner.open_functions(functions, streams, accepted).await
     }
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
@@ -435,6 +463,14 @@ impl Fixtures for Faulty {
 impl ClusterHealth for Faulty {
     async fn inspect(&self) -> Option<Inspection> {
         self.inner.inspect().await
+    }
+
+    async fn inventory(&self) -> Result<Inventory, ClusterError> {
+        self.interceptor.inventory(&self.inner).await
+    }
+
+    async fn voters(&self) -> Voters {
+        self.interceptor.voters(&self.inner).await
     }
 
     async fn down_components(&self) -> Vec<(Component, String)> {

@@ -131,7 +131,9 @@ jobs:
         if: always()
         with:
           name: runs-${{ matrix.os }}
-          path: recoup-runs
+          path: |
+            recoup-runs
+            !recoup-runs/**/ledger.jsonl
           if-no-files-found: warn
           retention-days: 14
 

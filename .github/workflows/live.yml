@@ -38,6 +38,8 @@ jobs:
         if: always()
         with:
           name: examples
-          path: recoup-runs
+          path: |
+            recoup-runs
+            !recoup-runs/**/ledger.jsonl
           if-no-files-found: warn
           retention-days: 14

@@ -16,6 +16,7 @@ use futures::{StreamExt as _, stream};
 use recoup_model::{
     humanize, limits,
     power_driver::{self, Parameter, PowerDriver, check_value},
+    secrets,
     similar::similar,
     yaml::{SuiteError, decode},
 };
@@ -108,23 +109,28 @@ pub struct FenceDriver {
     uses_ipmitool: bool,
 }
 
-/// Whether a driver is a YAML file instead of an executable.
-pub fn is_driver_file(path: &Path) -> bool {
-    let is_script = || {
-        let mut start: [u8; 2] = [0; 2];
-        fs::File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok() && &start == b"#!"
-    };
-    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml") && !is_script()
+/// Whether a driver is a YAML file instead of an executable, whatever its name.
+pub(super) fn is_driver_file(path: &Path) -> bool {
+    let has_extension: bool =
+        path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml");
+    match read(&path.to_string_lossy()) {
+        Ok(text) => !text.starts_with("#!") && (has_extension || text.contains("PowerDriver")),
+        Err(_) => has_extension,
+    }
+}
+
+fn read(file: &str) -> Result<String, FenceError> {
+    let mut bytes: Vec<u8> = Vec::new();
+    fs::File::open(file)
+        .and_then(|opened| opened.take(limits::FILE_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|error| FenceError::File(file.to_owned(), error))?;
+    Ok(decode(file, &bytes)?)
 }
 
 impl FenceDriver {
     /// Reads a file, and checks it against the metadata of its agent and against the environment.
     pub(super) async fn open(file: &str) -> Result<FenceDriver, FenceError> {
-        let mut bytes: Vec<u8> = Vec::new();
-        fs::File::open(file)
-            .and_then(|opened| opened.take(limits::FILE_BYTES + 1).read_to_end(&mut bytes))
-            .map_err(|error| FenceError::File(file.to_owned(), error))?;
-        let text: String = decode(file, &bytes)?;
+        let text: String = read(file)?;
         let spec: PowerDriver = power_driver::load(file, &text, None)?;
         let agent: PathBuf = find_agent(Path::new(file), &spec.agent)
             .ok_or_else(|| FenceError::NoAgent { file: file.to_owned(), agent: spec.agent.clone() })?;
@@ -138,7 +144,7 @@ impl FenceDriver {
             return Err(FenceError::Unsupported { agent: driver.spec.agent, action });
         }
         let supported: Vec<String> = names_in(&metadata, "parameter");
-        power_driver::load(file, &text, Some(&supported))?;
+        driver.spec = power_driver::load(file, &text, Some(&supported))?;
         driver.uses_ipmitool = supported.iter().any(|name| name == "ipmitool_path");
         driver.spec.hosts.keys().try_for_each(|host| driver.parameters(host).map(drop))?;
         Ok(driver)
@@ -167,7 +173,7 @@ impl FenceDriver {
             match (host.controller, nodes.contains(&name.as_str())) {
                 (Some(_), true) => problems.push(format!("{name} has a Node object, so list it under `nodes`")),
                 (None, false) if is_unused(name) => {}
-                (None, false) => problems.push(match similar(name, missing.iter().copied()).first() {
+                (None, false) => problems.push(match missing.iter().copied().find(|node| node.split('.').next() == name.split('.').next()).or_else(|| similar(name, missing.iter().copied()).first().copied()) {
                     Some(node) => format!("the cluster has no node {name}; did you mean {node}?"),
                     None => format!(
                         "the cluster has no node {name}; if it is a control plane host without a Node object, list it \
@@ -234,6 +240,9 @@ impl FenceDriver {
             Parameter::Text(text) => Ok((name.clone(), text.clone())),
             Parameter::Variable(variable) => {
                 let value: String = env::var(variable).unwrap_or_default();
+                if power_driver::is_secret(name) {
+                    secrets::register(&value);
+                }
                 match if value.is_empty() { Some("is not set") } else { check_value(name, &value) } {
                     None => Ok((name.clone(), value)),
                     Some(problem) => Err(FenceError::Variable {

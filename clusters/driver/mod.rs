@@ -30,7 +30,8 @@ use recoup_model::{
 };
 use tokio::process::Command;
 
-pub use self::fence::{FenceDriver, FenceError, is_driver_file};
+use self::fence::is_driver_file;
+pub use self::fence::{FenceDriver, FenceError};
 use crate::{
     ClusterError,
     subprocess::{self, command_line},
@@ -40,7 +41,7 @@ use crate::{
 pub const POWER_OFF: &str = "power-off-node";
 /// Time limit of `describe` and `evidence`.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-/// How many of the driver's last output lines go into an error.
+/// How many of the driver's last output lines are shown after a failure.
 const ERROR_LINES: usize = 10;
 
 /// The allowlist of drivers, which is empty by default. Clones share the same list.
@@ -210,7 +211,11 @@ impl Drivers {
         }
         let last = &ended.lines[ended.lines.len().saturating_sub(ERROR_LINES)..];
         let command = command_line(&[[driver].as_slice(), arguments].concat());
-        Err(ClusterError::Command { command, status: ended.status.to_string(), output: last.join("\n") })
+        // recoup does not know the credentials of an executable, so its output stays out of errors and records.
+        last.iter().for_each(|line| tracing::error!(target: "driver", "{line}"));
+        let output: &str =
+            if last.is_empty() { "it printed nothing" } else { "recoup has logged its output to stderr" };
+        Err(ClusterError::Command { command, status: ended.status.to_string(), output: output.to_owned() })
     }
 }
 
@@ -282,7 +287,7 @@ esac
         assert!(changed(DriverCommand::Inject).await && changed(DriverCommand::Evidence).await);
         assert!(changed(DriverCommand::Undo).await && !changed(DriverCommand::Undo).await);
         let unknown = ask("x", DriverCommand::Inject).await.unwrap_err().to_string();
-        assert!(unknown.contains("inject x") && unknown.contains("no such operation: x"), "{unknown}");
+        assert!(unknown.contains("inject x") && !unknown.contains("no such operation"), "{unknown}");
         let hangs = ask("hangs", DriverCommand::Inject).await.unwrap_err();
         assert!(matches!(hangs, ClusterError::TimedOut { .. }), "{hangs}");
         let known = drivers.operations(&driver.display().to_string()).await.unwrap();

@@ -21,7 +21,6 @@ use recoup_model::{
 use super::{
     client::ApiClient,
     credentials::AnyError,
-    host::shared_cpus,
     kubeconfig::{KubeconfigOptions, Target},
 };
 use crate::{
@@ -41,6 +40,7 @@ use crate::{
         settings::certificates::{REACHABLE, describe, read_port, read_ports},
         workload::{architecture, skipped_nodes::SkippedNodes},
     },
+    proc_stat,
 };
 
 /// Time limit of the first request of each kind.
@@ -250,7 +250,10 @@ impl ConnectedCluster {
                     fingerprint.runtime.clone_from(&info.container_runtime_version);
                     fingerprint.kernel.clone_from(&info.kernel_version);
                 }
-                fingerprint.cpus = shared_cpus(&nodes).unwrap_or_default();
+                // For example, the nodes of a kind cluster share this host's CPUs.
+                let shares_host: bool = !nodes.is_empty() && nodes.iter().all(proc_stat::has_own_kernel);
+                fingerprint.cpus =
+                    proc_stat::total().filter(|_| shares_host).map_or(0, |processors| processors.count);
                 fingerprint.nodes = nodes.iter().filter_map(node).collect();
                 fingerprint
                     .nodes

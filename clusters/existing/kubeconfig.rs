@@ -10,7 +10,10 @@ use kube::{
     Config,
     config::{ExecInteractiveMode, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
-use recoup_model::cluster::observation::{Failure, FailureClass};
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass},
+    secrets,
+};
 
 use crate::{
     ClusterError,
@@ -70,7 +73,7 @@ impl KubeconfigOptions {
         match self.load() {
             Ok(kubeconfig) => Ok(kubeconfig.current_context.filter(|name| !name.is_empty())),
             Err(error) if is_missing(&error) => Ok(None),
-            Err(error) => Err(failed(&self.place(), error)),
+            Err(error) => Err(unreadable(&self.place(), &error)),
         }
     }
 
@@ -89,7 +92,8 @@ impl KubeconfigOptions {
             }
             (read, _) => read,
         };
-        let mut kubeconfig = kubeconfig.map_err(|error| failed(&place, error))?;
+        let mut kubeconfig = kubeconfig.map_err(|error| unreadable(&place, &error))?;
+        secrets::register_in(serde_json::to_value(&kubeconfig).unwrap_or_default());
         let contexts = names(kubeconfig.contexts.iter().map(|one| one.name.as_str()));
         let context = self
             .context
@@ -265,6 +269,11 @@ pub(super) fn unusable(why: String) -> ClusterError {
 pub(super) fn failed(place: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClusterError {
     let source = error.into();
     ClusterError::Kubeconfig { why: format!("{place}: {source}"), source: Some(source) }
+}
+
+/// The error for a kubeconfig that could not be loaded. The parser's further lines quote the file, with its tokens.
+fn unreadable(place: &str, error: &KubeconfigError) -> ClusterError {
+    unusable(format!("{place}: {}", error.to_string().lines().next().unwrap_or_default()))
 }
 
 fn is_missing(error: &KubeconfigError) -> bool {

@@ -16,7 +16,6 @@ mod agent;
 mod client;
 mod credentials;
 pub mod deployment;
-mod host;
 mod identity;
 mod kubeconfig;
 mod lock;

@@ -1,12 +1,14 @@
 //! Locks and reaches an existing cluster by name, and undoes what a killed run left in it.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Namespace;
 use recoup_model::{
     action::{ActionReport, NodeAction},
     actions::ApiAction,
     cluster::{observation::Endpoint, topology::Node},
+    credentials::hide_in_urls,
     remedy::Remedy,
 };
 use serde::de::IgnoredAny;
@@ -20,18 +22,22 @@ use super::{
     provider::{ExistingProvider, NoAgents},
 };
 use crate::{
-    ClusterAccess, ClusterError, ClusterLock, ClusterRecovery, Discarded, Holder, Nodes, NotedUndo, Objects,
-    Poll, Progress, Provider,
+    ClusterAccess, ClusterError, ClusterIdentity, ClusterLock, ClusterRecovery, Discarded, Holder, Nodes,
+    NotedUndo, Objects, Poll, Progress, Provider,
+    agent::hash,
+    cluster::LOAD_NAMESPACE,
     error::while_doing,
     kubernetes::{
         client::api::{REQUEST_TIMEOUT, Server},
         objects::{api::ObjectApi, states::parse_minor, waiting::PERIOD},
-        observe::writes::remove_guest_objects,
+        observe::writes::{guest_collection, remove_guest_objects},
         power,
         workload::names::{NAMESPACE, core},
     },
 };
 
+/// The time limit for reading the UID. A node may stay off meanwhile.
+const IDENTITY_LIMIT: Duration = Duration::from_secs(3);
 /// The suggested fix if no agent responds.
 const RESTART_AGENTS_ADVICE: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
                             start new node agents with --node-agent or --workload-image";
@@ -41,6 +47,19 @@ impl ClusterAccess for ExistingProvider {
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
         let ConnectedCluster { api, fingerprint, .. } = self.reach(cluster).await?;
         lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
+    }
+
+    async fn identity(&self, cluster: &str) -> Result<Option<ClusterIdentity>, ClusterError> {
+        let config: kube::Config = self.client_config(cluster).await?;
+        let authority: String = hash(&config.root_cert.unwrap_or_default().concat());
+        let server: String =
+            format!("{} with the CA {authority:.12}", hide_in_urls(&config.cluster_url.to_string()));
+        let system =
+            self.server().await?.read::<Namespace>("/api/v1/namespaces/kube-system", IDENTITY_LIMIT).await;
+        Ok(Some(ClusterIdentity {
+            uid: system.ok().and_then(|system| system.metadata.uid),
+            server: Some(server),
+        }))
     }
 
     async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
@@ -79,6 +98,23 @@ impl ClusterRecovery for ExistingProvider {
 
     async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
         Ok(Vec::new())
+    }
+
+    /// Everything that a run stores is in its namespaces, or in the ConfigMaps of `recoup observe`. A cluster that does not
+    /// respond may have traces.
+    async fn has_traces(&self, cluster: &str) -> Result<bool, ClusterError> {
+        let namespace: String = self.client_config(cluster).await?.default_namespace;
+        let server: Server = self.server().await?;
+        let may_exist = async |name: &str| {
+            let read = server.read::<IgnoredAny>(format!("/api/v1/namespaces/{name}"), IDENTITY_LIMIT).await;
+            !read.is_err_and(|failure| failure.status == Some(404))
+        };
+        Ok(may_exist(NAMESPACE).await
+            || may_exist(LOAD_NAMESPACE).await
+            || match server.list_metadata::<IgnoredAny>(guest_collection(&namespace), REQUEST_TIMEOUT).await {
+                Ok(found) => !found.is_empty(),
+                Err(failure) => failure.status != Some(403),
+            })
     }
 
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {

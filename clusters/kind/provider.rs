@@ -19,8 +19,8 @@ use super::{
     reuse::{Existing, find_existing},
 };
 use crate::{
-    Cluster, ClusterAccess, ClusterError, ClusterLock, ClusterRequest, Holder, ListedCluster, Nodes,
-    Progress, Provider,
+    Cluster, ClusterAccess, ClusterError, ClusterIdentity, ClusterLock, ClusterRequest, Holder,
+    ListedCluster, Nodes, Progress, Provider,
     driver::Drivers,
     kubernetes::{
         client::outage::retrying_reads,
@@ -166,6 +166,13 @@ impl ClusterAccess for KindProvider {
         let docker = Docker::connect().await?;
         cleanup_partial::give_precedence_to_creator(&docker, cluster).await?;
         lock::take(docker, cluster, holder).await
+    }
+
+    async fn identity(&self, cluster: &str) -> Result<Option<ClusterIdentity>, ClusterError> {
+        let containers = Docker::connect().await?.containers(cluster).await?;
+        let uid: Option<String> =
+            nodes(&containers).min_by_key(|node| &node.name).map(|node| node.id.clone());
+        Ok(Some(ClusterIdentity { uid, server: None }))
     }
 
     async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {

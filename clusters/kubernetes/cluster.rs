@@ -7,10 +7,12 @@ use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     actions::{ApiAction, ApiReport, DriverAction},
     cluster::{
+        accepted_risks::AcceptedRisk,
         application::Scope,
         configuration::Configuration,
         discovery::Discovery,
         function::ClusterFunction,
+        inventory::Inventory,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         quorum::Voters,
@@ -208,8 +210,13 @@ impl Fixtures for KubernetesCluster {
         self.open_streams(declared, streams).await
     }
 
-    async fn open_functions(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
-        Box::pin(self.open_function_probes(functions, streams)).await
+    async fn open_functions(
+        &self,
+        functions: &[ClusterFunction],
+        streams: &[Stream],
+        accepted: &[AcceptedRisk],
+    ) -> Discovery {
+        Box::pin(self.open_function_probes(functions, streams, accepted)).await
     }
 
     fn pod_template(&self) -> serde_json::Value {
@@ -271,6 +278,10 @@ impl ClusterHealth for KubernetesCluster {
 
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
         self.delayed_restarts().await
+    }
+
+    async fn inventory(&self) -> Result<Inventory, ClusterError> {
+        super::discovery::inventory::read(self).await
     }
 
     async fn voters(&self) -> Voters {

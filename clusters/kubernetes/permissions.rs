@@ -73,6 +73,12 @@ impl Permissions {
             named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(ObjectAccess::listed));
             permissions.add_application(plan, api).await;
             permissions.add_state_checks(plan);
+            // The guards read these.
+            let guarded: [&str; 5] =
+                ["pods", "poddisruptionbudgets.policy", DEPLOYMENT, "statefulsets.apps", "daemonsets.apps"];
+            for resource in guarded.into_iter().filter(|_| plan.has_node_event()) {
+                permissions.add(None, resource, None, &["list"]);
+            }
             plan.probed_functions().into_iter().for_each(|function| permissions.add_function(function));
             if plan.workload.ingress.is_some() {
                 permissions.add_function(ClusterFunction::Ingress);

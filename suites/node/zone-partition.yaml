@@ -39,14 +39,14 @@ spec:
     - name: short
       steps:
         # Too short for a node to become NotReady, so the Service keeps the pods of both zones.
-        - drop: {between: [zone-a, zone-b], for: 25s}
+        - drop: {between: [zone-a, zone-b], anyZones: true, for: 25s}
       assertions:
         # Every other request goes to the other zone and hangs; the next one succeeds.
         - gap: {of: workload/service/*, max: 5s}
     - name: one-way
       steps:
         # The first zone still receives packets of the second one, but its replies are lost, so no new connection works.
-        - drop: {between: [zone-a, zone-b], oneWay: true, for: 25s}
+        - drop: {between: [zone-a, zone-b], anyZones: true, oneWay: true, for: 25s}
       assertions:
         # As above.
         - gap: {of: workload/service/*, max: 5s}
@@ -58,4 +58,4 @@ spec:
         - {name: nodes ready, when: ready, since: undo, within: 120s}
       steps:
         # Long enough for a node to become NotReady.
-        - drop: {between: [zone-a, zone-b], for: 60s}
+        - drop: {between: [zone-a, zone-b], anyZones: true, for: 60s}

@@ -7,6 +7,7 @@ mod experiments;
 mod fallback;
 mod flags;
 mod ground_truth;
+mod guards;
 mod hanging;
 mod interrupts;
 mod leftovers;

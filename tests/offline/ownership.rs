@@ -74,9 +74,16 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
                 _ if !ours && !complete => continue,
                 "heal" => drop(heal(environment.runs(), &*environment.sim).await.unwrap()),
                 _ => drop(
-                    heal_cluster(environment.runs(), &*environment.sim, CLUSTER, None, false, &[])
-                        .await
-                        .unwrap(),
+                    heal_cluster(
+                        environment.runs(),
+                        &*environment.sim,
+                        CLUSTER,
+                        None,
+                        false,
+                        recoup_engine::heal::Own::Keep(&[]),
+                    )
+                    .await
+                    .unwrap(),
                 ),
             }
             let case = format!(
@@ -102,7 +109,16 @@ async fn an_adopted_cluster_is_never_deleted() {
         if !complete {
             environment.sim.leave_unfinished(CLUSTER);
         }
-        heal_cluster(environment.runs(), &*environment.sim, CLUSTER, None, true, &[]).await.unwrap();
+        heal_cluster(
+            environment.runs(),
+            &*environment.sim,
+            CLUSTER,
+            None,
+            true,
+            recoup_engine::heal::Own::Keep(&[]),
+        )
+        .await
+        .unwrap();
         assert!(environment.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
         // The dead run's pending deletion is cancelled too.
         assert!(!UndoLog::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");

@@ -2,4 +2,6 @@
 //! the stream that tests it have the same name for an object.
 
 pub mod extensions;
+pub mod inventory;
+mod own_host;
 pub mod workloads;

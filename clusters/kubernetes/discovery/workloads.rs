@@ -1,55 +1,18 @@
 //! Groups pods by the workload that owns them. Only the few fields that matter are parsed, because a cluster may have
 //! thousands of pods.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::cluster::observation::Failure;
+use recoup_model::cluster::{
+    observation::Failure,
+    workloads::{Owner, Replica, Workload, Workloads},
+};
 use serde::Deserialize;
 
 use crate::kubernetes::{client::api::Server, workload::names::NAMESPACE};
 
 /// The path of all pods.
 pub const ALL_PODS: &str = "/api/v1/pods";
-
-/// Workloads by their names, for example `Deployment kube-system/coredns`.
-pub type Workloads = BTreeMap<String, Workload>;
-
-/// The pods of a Deployment, a StatefulSet, a DaemonSet or a custom resource.
-#[derive(Clone, Debug, Default)]
-pub struct Workload {
-    pub namespace: String,
-    pub is_daemon_set: bool,
-    /// Whether it belongs to the system: it is in `kube-system`, or has one of the system's PriorityClasses.
-    pub is_add_on: bool,
-    /// Whether it seems to provision volumes.
-    pub is_provisioner: bool,
-    /// The pods that have a node, and are not being deleted.
-    pub pods: Vec<Replica>,
-    /// The names of the PVCs that the pods use.
-    pub pvcs: BTreeSet<String>,
-}
-
-#[derive(Clone, Debug)]
-pub struct Replica {
-    pub name: String,
-    pub node: String,
-    pub is_ready: bool,
-}
-
-impl Workload {
-    /// The node of each ready pod.
-    pub fn ready(&self) -> impl Iterator<Item = &String> {
-        self.pods.iter().filter(|pod| pod.is_ready).map(|pod| &pod.node)
-    }
-
-    /// The nodes that have a ready pod.
-    pub fn ready_nodes(&self) -> BTreeSet<&String> {
-        self.ready().collect()
-    }
-}
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -64,20 +27,14 @@ pub struct Pod {
 struct Metadata {
     name: String,
     namespace: String,
-    labels: Labels,
-    owner_references: Vec<Owner>,
+    labels: BTreeMap<String, String>,
+    owner_references: Vec<OwnerReference>,
     deletion_timestamp: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-struct Labels {
-    pod_template_hash: String,
-}
-
-#[derive(Default, Deserialize)]
 #[serde(default)]
-struct Owner {
+struct OwnerReference {
     kind: String,
     name: String,
     controller: bool,
@@ -125,58 +82,86 @@ struct Condition {
     status: String,
 }
 
+/// Whether a namespace is one of recoup's.
+pub fn is_own(namespace: &str) -> bool {
+    namespace.strip_prefix(NAMESPACE).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+}
+
 impl Pod {
-    /// The kind and the name of the pod's workload. `None` for static pods, pods that run to completion, pods without
-    /// a controller, and recoup's own pods.
-    fn workload(&self) -> Option<(&str, &str)> {
-        let Metadata { namespace, labels, owner_references, .. } = &self.metadata;
-        let owner: &Owner = owner_references.iter().find(|owner| owner.controller && owner.kind != "Node")?;
-        let is_own: bool =
-            namespace.strip_prefix(NAMESPACE).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'));
-        if is_own || self.spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always") {
-            return None;
+    /// The owner of the pod's workload, with the workload's kind and name.
+    fn workload(&self) -> (Owner, &str, &str) {
+        let Metadata { name, labels, owner_references, .. } = &self.metadata;
+        let Some(owner) = owner_references.iter().find(|owner| owner.controller) else {
+            return (Owner::Nobody, "Pod", name);
+        };
+        let deployment: Option<&str> = (labels.get("pod-template-hash"))
+            .and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-'));
+        match (&*owner.kind, deployment) {
+            ("Node", _) => (Owner::Kubelet, "Pod", name),
+            ("DaemonSet", _) => (Owner::DaemonSet, &owner.kind, &owner.name),
+            ("ReplicaSet", Some(name)) => (Owner::Controller, "Deployment", name),
+            _ => (Owner::Controller, &owner.kind, &owner.name),
         }
-        let deployment =
-            owner.name.strip_suffix(&labels.pod_template_hash).and_then(|name| name.strip_suffix('-'));
-        Some(match deployment {
-            Some(name) if owner.kind == "ReplicaSet" => ("Deployment", name),
-            _ => (&owner.kind, &owner.name),
+    }
+
+    /// `None` if the pod has no node, has terminated or is being deleted.
+    pub fn replica(&self) -> Option<Replica> {
+        let Pod { metadata, spec, status } = self;
+        let has_ended: bool =
+            metadata.deletion_timestamp.is_some() || ["Failed", "Succeeded"].contains(&&*status.phase);
+        (!has_ended && !spec.node_name.is_empty()).then(|| Replica {
+            name: metadata.name.clone(),
+            node: spec.node_name.clone(),
+            is_ready: status.conditions.iter().any(|found| found.r#type == "Ready" && found.status == "True"),
         })
+    }
+
+    pub fn namespace(&self) -> &str {
+        &self.metadata.namespace
+    }
+
+    pub fn labels(&self) -> &BTreeMap<String, String> {
+        &self.metadata.labels
     }
 }
 
-/// Lists the workloads of the pods at these paths.
+/// Lists the [maintained](Workload::is_maintained) workloads of the pods at these paths.
 pub async fn list(server: &Server, paths: &[String], limit: Duration) -> Result<Workloads, Failure> {
     let mut pods: Vec<Pod> = Vec::new();
     for path in paths {
         pods.extend(server.list::<Pod>(path, limit).await?);
     }
-    Ok(group(&pods))
+    Ok(maintained(&pods))
 }
 
+fn maintained(pods: &[Pod]) -> Workloads {
+    group(pods).into_iter().filter(|(_, workload)| workload.is_maintained()).collect()
+}
+
+/// The workloads of all pods except recoup's own.
 pub fn group(pods: &[Pod]) -> Workloads {
     let mut all = Workloads::new();
-    for pod @ Pod { metadata, spec, status } in pods {
-        let Some((kind, name)) = pod.workload() else { continue };
-        let workload: &mut Workload = all.entry(format!("{kind} {}/{name}", metadata.namespace)).or_default();
+    for pod @ Pod { metadata, spec, .. } in pods.iter().filter(|pod| !is_own(pod.namespace())) {
+        let (owner, kind, name) = pod.workload();
+        let completes: bool = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always");
+        let key: String = format!("{kind} {}/{name}", metadata.namespace);
+        // An operator may own both servers and pods that run once.
+        if completes && all.get(&key).is_some_and(|known: &Workload| !known.completes) {
+            continue;
+        }
+        let workload: &mut Workload = all.entry(key).or_default();
+        if workload.completes && !completes {
+            *workload = Workload::default();
+        }
         workload.namespace.clone_from(&metadata.namespace);
-        workload.is_daemon_set = kind == "DaemonSet";
+        (workload.owner, workload.completes) = (owner, completes);
         workload.is_add_on =
             metadata.namespace == "kube-system" || spec.priority_class_name.starts_with("system-");
         workload.is_provisioner =
             spec.containers.iter().any(|container| container.name.ends_with("provisioner"));
         let pvcs = spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
         workload.pvcs.extend(pvcs.map(|pvc| pvc.claim_name.clone()));
-        if metadata.deletion_timestamp.is_none() && !spec.node_name.is_empty() && status.phase != "Failed" {
-            workload.pods.push(Replica {
-                name: metadata.name.clone(),
-                node: spec.node_name.clone(),
-                is_ready: status
-                    .conditions
-                    .iter()
-                    .any(|found| found.r#type == "Ready" && found.status == "True"),
-            });
-        }
+        workload.pods.extend(pod.replica());
     }
     all
 }
@@ -197,7 +182,7 @@ pub fn example(pods: &[&str]) -> Workloads {
         }))
         .unwrap()
     });
-    group(&Vec::from_iter(pods))
+    maintained(&Vec::from_iter(pods))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod generated;
 mod member;
 #[cfg(test)]
 mod tests;
+mod through_pod;
 
 #[cfg(not(feature = "etcd-client"))]
 use declared::DeclaredClient as DefaultClient;

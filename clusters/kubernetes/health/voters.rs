@@ -4,6 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use futures::future::{join_all, select_ok};
 use recoup_model::cluster::{
+    membership::ListedMember,
     observation::FailureClass,
     ports::ETCD_PEER_PORT,
     quorum::Voters,
@@ -23,14 +24,18 @@ impl KubernetesCluster {
     pub async fn find_voters(&self) -> Voters {
         let nodes: Vec<&Node> = self.fingerprint.controllers.iter().chain(&self.fingerprint.nodes).collect();
         let mut voters = Voters::default();
-        if !self.members.is_empty()
-            && let Ok(members) = self.etcd_members().await
-        {
+        let listed: Option<Vec<ListedMember>> = if self.members.is_empty() {
+            self.members_through_pod().await.ok()
+        } else {
+            self.etcd_members().await.ok()
+        };
+        if let Some(members) = listed {
             for member in members.iter().filter(|member| !member.learner) {
-                if member.name.is_empty() || member.reachable == Some(false) {
-                    voters.down += 1;
-                } else {
-                    voters.working.push(member.node(&nodes).map_or(&member.name, |node| &node.name).clone());
+                match member.outage() {
+                    Some(outage) => voters.down.push(outage),
+                    None => voters
+                        .working
+                        .push(member.node(&nodes).map_or(&member.name, |node| &node.name).clone()),
                 }
             }
             return voters;

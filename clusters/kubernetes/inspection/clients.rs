@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use recoup_model::cluster::ports::API_PORT;
 use serde_json::Value;
 
-use super::host::container_flags;
 use crate::kubernetes::objects::json::{items, text};
+use crate::kubernetes::settings::node::Flags;
 
 /// The namespace and the name of an object.
 pub(super) type Key = (String, String);
@@ -76,7 +76,7 @@ pub(super) fn clients_in_pods(pods: &[Value], config_maps: &BTreeMap<Key, Value>
             }
         }
         add(
-            container_flags(container).get("master").into_iter().map(str::to_owned).collect(),
+            Flags::of_container(container).get("master").into_iter().map(str::to_owned).collect(),
             "--master".to_owned(),
         );
         for key in config_maps_of(pod) {

@@ -1,13 +1,11 @@
 //! Facts for the tests of the rules.
 
 use recoup_model::cluster::topology::{Node, NodeRole};
+use recoup_model::cluster::workloads::Replica;
 use serde_json::{Value, json};
 
 use super::{facts::Facts, find_risks, host::Host};
-use crate::kubernetes::{
-    discovery::{extensions::Extension, workloads::Replica},
-    host::BalancerFile,
-};
+use crate::kubernetes::{discovery::extensions::Extension, host::BalancerFile};
 
 /// The scripts' output on a sound control plane node.
 const SOUND: &str = "

@@ -12,6 +12,7 @@ use recoup_model::{
         membership::ListedMember,
         observation::{Failure, FailureClass, LEASES, holder_node},
         topology::{Node, NodeRole},
+        workloads::{Replica, Workloads},
     },
     humanize,
 };
@@ -20,7 +21,7 @@ use tokio::time::timeout;
 
 use super::{
     clients::{Key, clients_in_pods, config_maps_of},
-    host::{Host, NeededFile, container_flags},
+    host::{Host, NeededFile},
     peers::{PeerLinks, test_links},
 };
 use crate::{
@@ -29,7 +30,7 @@ use crate::{
         client::{api::REQUEST_TIMEOUT, lists::retried},
         discovery::{
             extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
-            workloads::{self, ALL_PODS, Replica, Workloads},
+            workloads::{self, ALL_PODS},
         },
         host::BalancerFile,
         objects::{
@@ -151,7 +152,10 @@ impl Facts {
         facts.read_references(cluster).await;
         facts.read_hosts(cluster).await;
         if cluster.members.is_empty() {
-            facts.uninspected.push("etcd's members: recoup has no access to etcd, so look for stale members with `etcdctl member list`".to_owned());
+            match cluster.members_through_pod().await {
+                Ok(members) => facts.members = members,
+                Err(why) => facts.uninspected.push(format!("etcd's members: {why}")),
+            }
         } else {
             facts.members = facts.or_note("etcd's members", retried(|| cluster.etcd_members()).await);
         }
@@ -367,7 +371,7 @@ impl Facts {
             let running = self.hosts.get(&node.name).and_then(|host| host.processes.get(component));
             running
                 .map(|process| process.flags.clone())
-                .or_else(|| self.container(&node.name, component).map(container_flags))
+                .or_else(|| self.container(&node.name, component).map(Flags::of_container))
         };
         self.nodes.iter().filter_map(|node| Some((node, of_node(node)?))).collect()
     }

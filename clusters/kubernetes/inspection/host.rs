@@ -76,11 +76,6 @@ pub(super) fn stem(path: &str) -> &str {
     [".key", ".pub", ".crt"].iter().find_map(|extension| path.strip_suffix(extension)).unwrap_or(path)
 }
 
-/// The flags in a container's `command` and `args`.
-pub(super) fn container_flags(container: &Value) -> Flags {
-    Flags::read(items(&container["command"]).chain(items(&container["args"])).map(text))
-}
-
 /// Whether a flag's value is a path that must exist. A kubelet deletes its bootstrap kubeconfig.
 fn is_input(flag: &str, value: &str) -> bool {
     let is_read = ["file", "config", "-key", "-certificate", "-authority", "data-dir", "wal-dir"]
@@ -186,7 +181,7 @@ impl Host {
         for pod in self.manifests.values() {
             for container in items(&pod["spec"]["containers"]) {
                 for (flag, value) in
-                    container_flags(container).iter().filter(|(flag, value)| is_input(flag, value))
+                    Flags::of_container(container).iter().filter(|(flag, value)| is_input(flag, value))
                 {
                     add(
                         text(&container["name"]),

@@ -83,7 +83,7 @@ pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
         add(extension.service(), extension.title(), &functions_of(extension), Some(extension.object()));
     }
     for (object, workload) in &facts.workloads {
-        if workload.is_daemon_set
+        if workload.is_per_node()
             || workload.ready().next().is_none()
             || !(workload.is_add_on || workload.is_provisioner)
         {

@@ -11,7 +11,7 @@ pub mod json;
 pub mod namespace;
 mod notes;
 pub mod own_objects;
-mod pods;
+pub(super) mod pods;
 mod pvcs;
 mod readiness;
 pub mod states;

@@ -42,6 +42,7 @@ impl KubernetesCluster {
 
     /// See [`crate::Fixtures::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
+        let unbound: Vec<String> = self.release_volumes().await;
         let api = ObjectApi::new(&self.api.lb);
         let deadline = Instant::now() + LIMIT;
         let notes =
@@ -80,7 +81,7 @@ impl KubernetesCluster {
         {
             tracing::warn!(%error, "could not remove the marker file for recoup's objects from the node");
         }
-        left
+        [left, unbound].concat()
     }
 
     /// Deletes recoup's etcd keys through the first member that responds.

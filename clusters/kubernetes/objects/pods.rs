@@ -34,7 +34,7 @@ use crate::kubernetes::{
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The namespace and name of the pod in which this process runs, or `None` outside a pod.
-static OWN_POD: LazyLock<Option<(String, String)>> = LazyLock::new(|| {
+pub(crate) static OWN_POD: LazyLock<Option<(String, String)>> = LazyLock::new(|| {
     let namespace = fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
     Some((namespace.trim().to_owned(), env::var("HOSTNAME").ok()?))
 });

@@ -102,7 +102,7 @@ pub(super) fn guest_call(namespace: &str, stream: &str, number: u64) -> Call {
 
 /// The path that lists the ConfigMaps of `recoup observe` in a namespace. Append `%3D` and a label value to
 /// select one stream.
-pub(super) fn guest_collection(namespace: &str) -> String {
+pub fn guest_collection(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector={GUEST_LABEL}")
 }
 

@@ -101,6 +101,12 @@ impl Flags {
         Flags(flags)
     }
 
+    /// The flags in the `command` and `args` of a container.
+    pub fn of_container(container: &Value) -> Flags {
+        let words = ["command", "args"].into_iter().filter_map(|key| container[key].as_array()).flatten();
+        Flags::read(words.filter_map(Value::as_str))
+    }
+
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }

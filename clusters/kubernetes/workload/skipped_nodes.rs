@@ -71,6 +71,11 @@ impl SkippedNodes {
         self.0.iter().any(|(name, reason)| name == node && *reason == Reason::Silent)
     }
 
+    /// Whether `node` is a Node object that no host stands behind.
+    pub fn lacks_host(&self, node: &str) -> bool {
+        self.0.iter().any(|(name, reason)| name == node && *reason == Reason::NoHost)
+    }
+
     /// Removes the skipped nodes from `nodes`. Nodes that joined later are also removed if they have the same
     /// labels.
     pub fn remove_from(&self, nodes: &mut Vec<Node>) {

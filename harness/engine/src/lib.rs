@@ -34,6 +34,7 @@ pub use record::{
 pub use recoup_model::record::lines::EVENTS;
 pub use remote::RemoteControl;
 pub use session::{
+    admission::Preview,
     settings::{Settings, TRIES, WorkerRole, profile_of_file},
     state::Session,
     teardown::Teardown,

@@ -169,7 +169,7 @@ impl Generator {
         let timings = TIMINGS
             .choose_weighted(&mut self.rng, |(_, weight)| *weight)
             .map_or(&[][..], |(timings, _)| timings);
-        let is_node_down = matches!(*fault.step, Step::StopNode(_) | Step::Pause(_));
+        let is_node_down = fault.step.has(recoup_model::faults::Effect::halts_node);
         let mut planned: Vec<(Timing, String)> = Vec::new();
         for &timing in timings {
             let mut candidates = changes_of(canary);

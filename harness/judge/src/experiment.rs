@@ -271,6 +271,7 @@ impl LiveJudge {
         let mut result = ExperimentResult::default();
         result.id.clone_from(&plan.id);
         result.hypothesis.clone_from(&plan.hypothesis);
+        result.failover_steps = plan.failover_steps();
         (result.trial, result.simulated) = (plan.trial, self.simulated);
         (result.started, result.ended) = (timeline.started(), timeline.ended());
         if let Some(reason) = &timeline.unmet {

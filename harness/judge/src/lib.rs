@@ -22,6 +22,7 @@
 //! experiments equally.
 
 pub mod analysis;
+mod api_outage;
 mod application;
 mod assertion;
 mod availability;

@@ -9,7 +9,7 @@ use recoup_model::{
         observation::{NodeState, Observation, Observed},
     },
     faults::Effect,
-    plan::{majority, node_loss::takes_node_away},
+    plan::majority,
     probes::Rate,
     record::event::Phase,
     result::{Reason, ReasonKind},
@@ -152,7 +152,7 @@ pub(crate) fn silenced(timeline: &Timeline) -> Option<String> {
     // A slow injection, such as a vendor's operation, may last almost until the end.
     let fault: Offset = timeline.fault().map(|fault| fault.at.min(fault.low.plus(Duration::from_secs(1))))?;
     let lost: Vec<String> =
-        if timeline.plan.steps.iter().any(takes_node_away) { timeline.targets() } else { Vec::new() };
+        if timeline.plan.causes(Effect::halts_node) { timeline.targets() } else { Vec::new() };
     let is_silent = |series: &&Series| {
         let Rate { period, timeout, .. } = series.stream.rate;
         let last: Option<Offset> = series.attempts.iter().map(|attempt| attempt.done).max();

@@ -158,11 +158,15 @@ impl ResultCollector {
             Event::CoverageJudged { coverage, risks } if !self.again => {
                 add_coverage(run, (**coverage).clone(), risks.clone())
             }
-            Event::ExperimentSkipped { id, hypothesis, reasons } => {
+            Event::ExperimentSkipped { id, hypothesis, reasons, failover_steps } => {
                 run.experiments.extend(self.live.take().map(cut));
                 let mut result: ExperimentResult =
                     without_start(id, next(&run.experiments, id), record.at, reasons.clone());
                 result.hypothesis.clone_from(hypothesis);
+                result.failover_steps.clone_from(failover_steps);
+                if self.format < FORMAT {
+                    upgrade::result(&mut result);
+                }
                 run.experiments.push(result);
             }
             Event::Selected { selection } => run.selection = Some(selection.clone()),

@@ -1,17 +1,35 @@
-//! Redacts passwords and tokens in the text that recoup stores.
+//! Recognizes passwords and tokens in text by their form. [`crate::secrets`] adds the values that recoup has read.
 
 use std::{borrow::Cow, collections::BTreeSet, ops::Range};
+
+use crate::secrets;
 
 /// The placeholder for a redacted secret.
 pub const HIDDEN: &str = "***";
 /// The error message for running a file whose secrets recoup redacted.
-pub(crate) const REDACTED_VALUES_MESSAGE: &str = "contains redacted values, because run directories do not store \
-    secrets: restore the values, or run the check again with --out";
+pub(crate) const REDACTED_VALUES_MESSAGE: &str = "contains redacted values, because recoup does not store secrets: \
+    restore the values, or move Helm values to a file in `values`";
 /// A secret shorter than this is redacted only where it is a separate word.
 pub const SHORT: usize = 4;
 /// The suffixes of names whose values are secret.
-const NAMES: [&str; 8] =
-    ["password", "passwd", "secret", "token", "apikey", "api_key", "access_key", "secret_key"];
+const NAMES: [&str; 16] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "_pass",
+    "_pwd",
+    "secret",
+    "token",
+    "credentials",
+    "apikey",
+    "api-key",
+    "accesskey",
+    "access-key",
+    "secretkey",
+    "secret-key",
+    "privatekey",
+    "_key",
+];
 /// The characters that may surround the `=` or `:` after a secret's name.
 const QUOTES: [char; 4] = ['\\', '"', '\'', ' '];
 
@@ -26,7 +44,8 @@ pub fn proxy_note(host: &str) -> String {
 
 /// Whether a variable's name suggests a secret, for example `DB_PASSWORD`.
 pub fn is_secret_name(name: &str) -> bool {
-    NAMES.iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+    let name: String = name.to_ascii_lowercase();
+    NAMES.iter().any(|end| name.ends_with(end))
 }
 
 /// The values to redact in the output of external commands.
@@ -40,23 +59,11 @@ impl Secrets {
         Secrets(values.flat_map(|value| [value.escape_debug().to_string(), value]).collect())
     }
 
-    /// Redacts the registered values, credentials in URLs, JSON web tokens, and values after markers such as
-    /// `password=` and `Bearer`.
+    /// Redacts these values, what [`secrets::hide`] redacts, and values after markers such as `password:`.
     pub fn hide(&self, text: &str) -> String {
-        let text = hide_in_urls(text);
-        let mut is_secret = vec![false; text.len()];
-        for place in self.places(&text).into_iter().chain(marked_secrets(&text)) {
-            is_secret[place].fill(true);
-        }
-        let mut hidden = String::new();
-        for (at, character) in text.char_indices() {
-            if !is_secret[at] {
-                hidden.push(character);
-            } else if at == 0 || !is_secret[at - 1] {
-                hidden += HIDDEN;
-            }
-        }
-        hidden
+        let text: Cow<'_, str> = hide_in_urls(text);
+        let places = [self.places(&text), secrets::places(&text), marked_secrets(&text, &['=', ':'])];
+        mask(&text, places.into_iter().flatten())
     }
 
     fn places(&self, text: &str) -> Vec<Range<usize>> {
@@ -73,15 +80,33 @@ impl Secrets {
     }
 }
 
-/// The byte ranges of JSON web tokens, and of values that follow a marker such as `password=`.
-fn marked_secrets(text: &str) -> Vec<Range<usize>> {
+/// Replaces each run of bytes in the `places` with [`HIDDEN`].
+pub(crate) fn mask(text: &str, places: impl Iterator<Item = Range<usize>>) -> String {
+    let mut is_secret: Vec<bool> = vec![false; text.len()];
+    places.for_each(|place| is_secret[place].fill(true));
+    let mut hidden: String = String::new();
+    for (at, character) in text.char_indices() {
+        if !is_secret[at] {
+            hidden.push(character);
+        } else if at == 0 || !is_secret[at - 1] {
+            hidden += HIDDEN;
+        }
+    }
+    hidden
+}
+
+/// The byte ranges of JSON web tokens, and of values that follow a secret's name and one of the `separators`.
+pub(crate) fn marked_secrets(text: &str, separators: &[char]) -> Vec<Range<usize>> {
     let lower = text.to_ascii_lowercase();
     let after = |name: &'static str| lower.match_indices(name).map(move |(at, _)| at + name.len());
     let assigned = NAMES.into_iter().flat_map(after).filter_map(|at| {
-        let rest = lower[at..].trim_start_matches(QUOTES).strip_prefix(['=', ':'])?;
+        let rest = lower[at..].trim_start_matches(QUOTES).strip_prefix(separators)?;
         Some(lower.len() - rest.trim_start_matches(QUOTES).len())
     });
-    let tokens = text.match_indices("eyJ").map(|(at, _)| at);
+    let tokens = text
+        .match_indices("eyJ")
+        .map(|(at, _)| at)
+        .filter(|at| !text[..*at].ends_with(char::is_alphanumeric));
     let word = |start: usize| {
         let length = text[start..].find(|c: char| c.is_whitespace() || "\\\"'{[".contains(c));
         start..length.map_or(text.len(), |length| start + length)

@@ -13,6 +13,7 @@
 //! | `faults`, `probes`, `streams` | One file for each fault, probe and stream type |
 //! | `suite` | The format of suite files |
 //! | `plan` | A validated variant, with its requirements and predictions |
+//! | `schedule` | Which nodes a run takes away, and the consents and guards for that |
 //! | `result`, `record` | The types in `results.json`, and the events of a run |
 //! | `trials` | Repetitions, comparisons and baseline files |
 
@@ -32,6 +33,8 @@ pub mod probes;
 pub mod record;
 pub mod remedy;
 pub mod result;
+pub mod schedule;
+pub mod secrets;
 pub mod similar;
 pub mod state;
 pub mod stats;

@@ -8,24 +8,32 @@ use std::{
 use serde::{Deserialize, de::IgnoredAny};
 
 use crate::{
+    credentials::is_secret_name,
     similar::similar,
-    yaml::{self, Document, Metadata, ProblemCollector, SuiteError},
+    yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
 
 /// The port of a controller's API server, unless its `address` has another one.
 const API_PORT: u16 = 6443;
 /// Parameters that select what an agent does. recoup sets the action itself.
 const RESERVED: [&str; 5] = ["action", "option", "plug_separator", "help", "version"];
-/// Parameters that select a host. A comma in their value selects several hosts.
-const PLUGS: [&str; 2] = ["plug", "port"];
-/// The endings of the names of parameters that hold a secret.
-const SECRETS: [&str; 7] =
-    ["password", "passwd", "passwd_priv", "priv_passwd", "secret", "secret_key", "token"];
+/// The parameter that selects a host among those of one power switch.
+const PLUG: &str = "plug";
+/// The former names of parameters, each with the current one. An agent that receives both may use either.
+const FORMER_NAMES: [(&str, &str); 4] =
+    [("port", PLUG), ("ipaddr", "ip"), ("login", "username"), ("passwd", "password")];
+/// The endings of the names of secret parameters, in addition to the usual ones.
+const SECRETS: [&str; 3] = ["passwd_priv", "community", "hexadecimal_kg"];
+/// The parts of the names of parameters that tune a connection, instead of selecting a host.
+const TUNING: [&str; 21] = [
+    "timeout", "wait", "delay", "retry", "sleep", "verbose", "debug", "quiet", "ssl", "tls", "sudo", "_path",
+    "_script", "_file", "username", "login", "lanplus", "cipher", "auth", "privlvl", "method",
+];
 
 /// The value of a parameter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Parameter {
-    /// The text as the file has it.
+    /// The text as the file has it, for example `010`.
     Text(String),
     /// The name of the environment variable that has the value.
     Variable(String),
@@ -54,8 +62,10 @@ type Entries = BTreeMap<String, Entry>;
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Entry {
+    /// serde would also read a struct from a sequence.
+    List(#[expect(dead_code, reason = "only the shape matters")] Vec<IgnoredAny>),
     Variable(FromEnvironment),
-    /// The text is read from the document, because YAML would turn the plug `010` into a number.
+    Text(String),
     Other(IgnoredAny),
 }
 
@@ -73,10 +83,10 @@ struct PowerDriverFile {
     #[serde(default, rename = "metadata")]
     _metadata: Option<Metadata>,
     agent: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     parameters: Entries,
     nodes: BTreeMap<String, Entries>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     controllers: BTreeMap<String, Controller>,
 }
 
@@ -100,8 +110,8 @@ pub fn is_host_name(name: &str) -> bool {
 pub fn load(file: &str, text: &str, supported: Option<&[String]>) -> Result<PowerDriver, SuiteError> {
     let document = yaml::only_document(file, text)?;
     document.expect_kind("PowerDriver")?;
-    let parsed: PowerDriverFile = document.read()?;
-    let mut reader = Reader { document: &document, found: ProblemCollector::new(&document), supported };
+    let parsed: PowerDriverFile = document.read_as_written()?;
+    let mut reader = Reader { found: ProblemCollector::new(&document), supported };
     reader.found.check_header(&parsed.api_version, &parsed.kind, "PowerDriver");
     reader.found.reject_if(
         parsed.agent.is_empty(),
@@ -114,34 +124,44 @@ pub fn load(file: &str, text: &str, supported: Option<&[String]>) -> Result<Powe
         (name, format!("controllers.{name}.parameters"), &controller.parameters, Some(&controller.address))
     });
     let mut hosts: BTreeMap<String, Host> = BTreeMap::new();
+    let mut selected: BTreeMap<Vec<(String, Parameter)>, &String> = BTreeMap::new();
     for (name, at, own, address) in nodes.chain(controllers) {
         let mut parameters: BTreeMap<String, Parameter> = shared.clone();
         parameters.extend(reader.parameters(&at, own));
         let host = Host { parameters, controller: address.and_then(|address| reader.address(name, address)) };
         reader.found.reject_if(!is_host_name(name), &at, "a name has only letters, digits, `-` and `.`");
         reader.found.reject_if(hosts.contains_key(name), &at, format!("{name} is also listed under `nodes`"));
-        if let Some((other, _)) = hosts.iter().find(|(_, other)| selects_same_host(other, &host)) {
-            let message =
-                format!("{name} and {other} have the same parameters, so they select the same host");
-            reader.found.add(&at, message);
+        if let Some(other) = selected.insert(selection(&host.parameters), name) {
+            reader.found.add(
+                &at,
+                format!("{name} and {other} have the same address and plug, so they select the same host"),
+            );
         }
+        let lacks_system: bool =
+            reader.supports("systems_uri") && !host.parameters.contains_key("systems_uri");
+        reader.found.reject_if(
+            lacks_system,
+            &at,
+            "set `systems_uri`, or the agent takes the last system that it finds",
+        );
         hosts.insert(name.clone(), host);
     }
     SuiteError::check(reader.found.into_problems())?;
     Ok(PowerDriver { agent: parsed.agent, hosts })
 }
 
-fn is_secret(name: &str) -> bool {
-    SECRETS.iter().any(|ending| name.ends_with(ending))
+/// Whether a parameter holds a secret.
+pub fn is_secret(name: &str) -> bool {
+    is_secret_name(name) || SECRETS.iter().any(|ending| name.ends_with(ending))
 }
 
-fn selects_same_host(first: &Host, second: &Host) -> bool {
-    let selects = |(name, _): &(&String, &Parameter)| !is_secret(name);
-    first.parameters.iter().filter(selects).eq(second.parameters.iter().filter(selects))
+/// The parameters that say which host is meant.
+fn selection(parameters: &BTreeMap<String, Parameter>) -> Vec<(String, Parameter)> {
+    let selects = |name: &str| !is_secret(name) && !TUNING.iter().any(|part| name.contains(part));
+    parameters.clone().into_iter().filter(|(name, _)| selects(name)).collect()
 }
 
 struct Reader<'a> {
-    document: &'a Document<'a>,
     found: ProblemCollector<'a>,
     supported: Option<&'a [String]>,
 }
@@ -154,24 +174,32 @@ impl Reader<'_> {
             // Agents accept both spellings.
             let name: String = written.replace('-', "_");
             self.check_name(&at, &name);
-            let value: Parameter = match (entry, self.document.scalar(&at)) {
-                (Entry::Variable(FromEnvironment { env }), _) => Parameter::Variable(env.clone()),
-                (Entry::Other(_), Some(text)) => {
+            let current =
+                FORMER_NAMES.iter().find(|(former, current)| *former == name && self.supports(current));
+            let name: String = current.map_or(name, |(_, current)| (*current).to_owned());
+            let value: Parameter = match entry {
+                Entry::Variable(FromEnvironment { env }) => Parameter::Variable(env.clone()),
+                Entry::Text(text) => {
                     let message = format!("read a secret from the environment: `{written}: {{env: NAME}}`");
                     self.found.reject_if(is_secret(&name), &at, message);
                     if let Some(problem) = check_value(&name, text) {
                         self.found.add(&at, format!("the value {problem}"));
                     }
-                    Parameter::Text(text.to_owned())
+                    Parameter::Text(text.clone())
                 }
-                (Entry::Other(_), None) => {
+                Entry::List(_) | Entry::Other(_) => {
                     self.found.add(&at, "expected a string, a number, true, false or {env: NAME}");
                     continue;
                 }
             };
-            parameters.insert(name, value);
+            let message = format!("this is another name of `{name}`, which is set already");
+            self.found.reject_if(parameters.insert(name, value).is_some(), &at, message);
         }
         parameters
+    }
+
+    fn supports(&self, name: &str) -> bool {
+        self.supported.is_some_and(|all| all.iter().any(|known| known == name))
     }
 
     /// An agent only warns about an unknown parameter, so a misspelled `plug` could select another host.
@@ -205,7 +233,9 @@ impl Reader<'_> {
 pub fn check_value(name: &str, value: &str) -> Option<&'static str> {
     if value.contains(['\n', '\r', '\0']) {
         Some("has a line break, which would add another parameter")
-    } else if PLUGS.contains(&name) && value.contains(',') {
+    } else if value.trim().is_empty() {
+        Some("is empty, so the agent would use its default")
+    } else if [PLUG, "port"].contains(&name) && value.contains(',') {
         Some("has a comma, which would select several hosts")
     } else {
         None
@@ -252,7 +282,7 @@ mod tests {
             ("nodes: {a: {plugg: 1}}", "did you mean `plug`?"),
             ("nodes: {a: {plug: [1]}}", "expected a string"),
             ("nodes: {a: {plug: 1, password: x}}", "`password: {env: NAME}`"),
-            ("nodes: {a: {plug: 1}, b: {plug: '1', password: {env: B}}}", "b and a have the same parameters"),
+            ("nodes: {a: {plug: 1}, b: {plug: '1', password: {env: B}}}", "b and a have the same address"),
             ("nodes: {--all: {plug: 1}}", "only letters"),
             ("controllers: {c: {address: c.example, parameters: {}}}\nnodes: {}", "expected the IP address"),
             (

@@ -70,11 +70,25 @@ pub fn result(result: &mut ExperimentResult) {
             *reason = with_code(reason, result.verdict, &conditions);
         }
     }
+    if result.failover_steps.is_empty() {
+        result.failover_steps = failover_steps(result);
+    }
     if result.untested.is_empty() {
         let omitted =
             result.notes.iter().filter_map(|note| note.strip_prefix("not tested on this cluster: "));
         result.untested = omitted.map(str::to_owned).collect();
     }
+}
+
+/// Up to format 15, only the keys of the faults showed that nodes were stopped. Without faults, only the ID did.
+fn failover_steps(result: &ExperimentResult) -> Vec<u32> {
+    if result.faults.is_empty() {
+        return Vec::from_iter(result.id.starts_with("failover/").then_some(1));
+    }
+    let rejoin: Topic = ReasonKind::Recovers.of(ClusterFunction::Rejoin.key());
+    let tests_rejoin: bool = result.assertions.iter().any(|assertion| assertion.topic == rejoin);
+    let is_stop = |key: &str| tests_rejoin && ["stopNode", "pause", "isolate", "powerCut"].contains(&key);
+    result.faults.iter().filter(|fault| is_stop(&fault.key)).map(|fault| fault.step).collect()
 }
 
 /// Restores the conclusion that a release up to [`LAST_WITHOUT_VERDICT`] drew from the same results, which is what the

@@ -27,6 +27,8 @@ pub struct Consent {
     pub node_loss: bool,
     /// Every experiment may run on a cluster that has only control plane nodes.
     pub no_workers: bool,
+    /// Every experiment may disrupt a majority of etcd or all API servers of an existing cluster.
+    pub api_outage: bool,
     /// `failover` may take more nodes away from a cluster that recoup did not create.
     pub full_failover: bool,
     /// The allowed drivers. Filled from the fields above while plans are prepared.

@@ -67,6 +67,7 @@ impl Options {
             plan.state.strict = self.strict;
             plan.allows_node_loss |= plan.is_named || self.consent.node_loss;
             plan.allows_no_workers |= plan.is_named || self.consent.no_workers;
+            plan.allows_api_outage |= plan.is_named || self.consent.api_outage;
             plan.allows_pods |= plan.is_named || self.existing.pods.is_some();
             plan.allows_full_failover |= self.consent.full_failover;
             plan.accepted_risks.clone_from(&self.accepted_risks);

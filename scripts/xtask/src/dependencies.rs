@@ -155,7 +155,7 @@ mod tests {
         let root = crate::root().unwrap();
         let [direct, all] = [true, false].map(|direct| dependencies(&root, "recoup-engine", direct).unwrap());
         assert!(direct.contains("recoup-clusters") && !direct.contains("kube") && all.contains("kube"));
-        assert!(!direct.contains("tempfile"), "{direct:?}");
+        assert!(!direct.contains("async-trait"), "{direct:?}");
         assert!(dependencies(&root, "recoup-renamed", true).is_err(), "a rule would never fire");
     }
 }

@@ -3,7 +3,7 @@
 use recoup_model::trials::repetition::group;
 
 use super::prelude::*;
-use crate::kubernetes::inspection::host::container_flags;
+use crate::kubernetes::settings::node::Flags;
 
 pub(super) const RULE: RiskRule = RiskRule {
     name: "static-pod",
@@ -46,7 +46,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
         }
     }
     for (node, path, container) in facts.static_containers() {
-        if container_flags(container).get("force-new-cluster") == Some("true") {
+        if Flags::of_container(container).get("force-new-cluster") == Some("true") {
             let name: &str = text(&container["name"]);
             let evidence = format!(
                 "{name} on {NODES} has --force-new-cluster, so it leaves the other members at its next start ({path})"

@@ -125,8 +125,10 @@ fn check(
     expect: &ExpectedEnd,
 ) -> Result<Observed, Failure> {
     let failure = |class, what: String, said: &str| {
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        Err(Failure::new(class, if said.is_empty() { what } else { format!("{what}: {said}") }))
+        // The output of the user's command may contain anything, so it stays out of the record.
+        tracing::info!(output = said.trim(), "{what}");
+        let hint: &str = if said.trim().is_empty() { "" } else { " (RECOUP_LOG=info shows its output)" };
+        Err(Failure::new(class, format!("{what}{hint}")))
     };
     let Some(status) = *status else {
         return failure(FailureClass::Timeout, "the command timed out".to_owned(), stderr);
@@ -297,9 +299,9 @@ mod tests {
         for (status, expect, failure) in [
             (Some(0), json!({ "output": "0 1" }), None),
             (Some(2), json!({ "status": [0, 2] }), None),
-            (Some(2), json!({}), Some("exit status 2: read only")),
-            (Some(0), json!({ "output": "read" }), Some("the output does not contain \"read\": INSERT 0 1")),
-            (None, json!({}), Some("the command timed out: read only")),
+            (Some(2), json!({}), Some("exit status 2")),
+            (Some(0), json!({ "output": "read" }), Some("the output does not contain \"read\"")),
+            (None, json!({}), Some("the command timed out")),
         ] {
             let ended = Finished {
                 status,
@@ -308,7 +310,8 @@ mod tests {
                 ..Finished::default()
             };
             let found = check(&ended, &from_value(expect).unwrap());
-            assert_eq!(found.err().map(|failure| failure.message).as_deref(), failure);
+            let expected = failure.map(|text| format!("{text} (RECOUP_LOG=info shows its output)"));
+            assert_eq!(found.err().map(|failure| failure.message), expected);
         }
     }
 

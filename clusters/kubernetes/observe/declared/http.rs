@@ -90,6 +90,7 @@ fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
                     ))
                 };
                 let secret = env::var(variable).ok().filter(|secret| !secret.trim().is_empty());
+                secret.iter().for_each(|secret| recoup_model::secrets::register(secret));
                 let secret = secret.ok_or_else(|| lacks("is not set or is empty: export it"))?;
                 sensitive(&format!("{prefix}{}", secret.trim())).ok_or_else(|| lacks("must be one line"))?
             }

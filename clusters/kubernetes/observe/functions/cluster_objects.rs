@@ -1,7 +1,10 @@
 //! Tests the controllers that sign certificates, delete namespaces and provision volumes.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -12,9 +15,9 @@ use recoup_model::cluster::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::any_server::{AttemptApi, pending};
+use super::any_server::{AttemptApi, Temporary, pending};
 use crate::{
-    Attempt,
+    Attempt, Poll,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
@@ -38,6 +41,9 @@ OWo4SlpuUApWRU1WMU1sMU9oSTRsLy9aN04yd3F3MWh2L0k9Ci0tLS0tRU5EIENFUlRJRklDQVRFIFJF
 /// A provisioner reports an event as soon as it sees a PVC. Without one after this time, in which a standby could also
 /// have taken over, none is running.
 const PROVISIONER_LIMIT: Duration = Duration::from_secs(18);
+
+/// How long recoup waits for a provisioner to finish its last PVCs.
+const RELEASE_LIMIT: Duration = Duration::from_secs(120);
 
 /// Approves a CertificateSigningRequest, and waits until it is signed.
 pub(super) async fn sign_certificate(api: &AttemptApi) -> Result<(), Failure> {
@@ -90,6 +96,9 @@ pub(super) struct DefaultClass {
     provisioner: String,
     /// Whether a provisioner has ever acted on a PVC of this experiment.
     has_provisioner: AtomicBool,
+    /// The PVCs that are not known to be bound. Deleting such a PVC can leak its disk:
+    /// <https://github.com/kubernetes-csi/external-provisioner/issues/486>.
+    unbound: Mutex<Vec<Temporary>>,
 }
 
 impl DefaultClass {
@@ -111,7 +120,46 @@ impl DefaultClass {
             return Err(observer(format!("the StorageClass {name} would retain recoup's volumes")));
         }
         let provisioner: String = text(&class["provisioner"]).to_owned();
-        Ok(Some(DefaultClass { name, provisioner, has_provisioner: AtomicBool::new(false) }))
+        Ok(Some(DefaultClass {
+            name,
+            provisioner,
+            has_provisioner: AtomicBool::new(false),
+            unbound: Mutex::default(),
+        }))
+    }
+
+    /// The class as the object of an accepted risk.
+    pub fn object(&self) -> String {
+        format!("StorageClass {}", self.name)
+    }
+
+    fn unbound(&self) -> MutexGuard<'_, Vec<Temporary>> {
+        self.unbound.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until the PVCs of failed attempts are bound, and deletes them. Describes those that stay unbound.
+    pub async fn release(&self, server: &Server) -> Vec<String> {
+        let claims: Vec<Temporary> = std::mem::take(&mut *self.unbound());
+        let poll = Poll::new(Duration::from_secs(2), RELEASE_LIMIT);
+        let mut left: Vec<String> = Vec::new();
+        // Without a provisioner, no disk is on its way.
+        for pvc in claims.iter().filter(|_| self.has_provisioner.load(Relaxed)) {
+            let is_settled = || async {
+                match server.read::<Value>(&pvc.path, REQUEST_TIMEOUT).await {
+                    Ok(read) if read["status"]["phase"] == "Bound" => Ok(()),
+                    Err(failure) if failure.status == Some(404) => Ok(()),
+                    _ => Err(()),
+                }
+            };
+            if poll.retry(is_settled, |()| false).await.is_err() {
+                let uid: &str = text(&pvc.object["metadata"]["uid"]);
+                left.push(format!(
+                    "the PVC {} was never bound; if {} has a disk pvc-{uid}, delete it",
+                    pvc.name, self.provisioner
+                ));
+            }
+        }
+        left
     }
 
     /// Creates a PVC, and waits until it is bound. The PVC names its node as the scheduler would, so no pod is needed.
@@ -134,8 +182,11 @@ impl DefaultClass {
             api.retry_unless_denied(|| api.create("persistentvolumeclaims", manifest.clone())).await?;
         let began = Instant::now();
         let events_path = format!("{}?fieldSelector=involvedObject.name%3D{}", core("events"), created.name);
+        let path: String = created.path.clone();
+        self.unbound().push(created);
         api.retry(|| async {
-            if api.read(&created.path).await?["status"]["phase"] == "Bound" {
+            if api.read(&path).await?["status"]["phase"] == "Bound" {
+                self.unbound().retain(|pvc| pvc.path != path);
                 self.has_provisioner.store(true, Relaxed);
                 return Ok(Ok(()));
             }

@@ -8,10 +8,12 @@ use std::{
 
 use recoup_model::{
     cluster::{
+        accepted_risks::{AcceptedRisk, PROBE_VOLUMES, missing_entry},
         discovery::{Discovery, FunctionGap, GapState},
         function::ClusterFunction::{self, *},
         observation::{Failure, FailureClass},
         topology::NodeRole,
+        workloads::Workloads as WorkloadMap,
     },
     probes::{Stream, offering_stream},
     streams::{Expect, Http, Statuses, Tls},
@@ -36,7 +38,7 @@ use crate::{
         client::{api::REQUEST_TIMEOUT, failure::observer, http::authority, lists::retried},
         discovery::{
             extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
-            workloads::{ALL_PODS, Workloads as WorkloadMap, list},
+            workloads::{ALL_PODS, list},
         },
         objects::json::text,
         observe::{addresses::name_server, declared::HttpStream},
@@ -76,7 +78,13 @@ impl From<Failure> for Unopened {
 
 impl KubernetesCluster {
     /// See [`crate::Fixtures::open_functions`].
-    pub async fn open_function_probes(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
+    pub async fn open_function_probes(
+        &self,
+        functions: &[ClusterFunction],
+        streams: &[Stream],
+        accepted: &[AcceptedRisk],
+    ) -> Discovery {
+        self.release_volumes().await.iter().for_each(|left| tracing::error!("{left}"));
         let mut probes = FunctionProbes {
             measurable: Vec::new(),
             failing: OnceLock::new(),
@@ -104,16 +112,18 @@ impl KubernetesCluster {
         }
         let pods = AllPods::new();
         for &function in functions {
-            let (state, why) =
-                match self.open_function(&mut probes, &mut found, function, &without_clients, &pods).await {
-                    Ok(()) => {
-                        probes.measurable.push(function);
-                        continue;
-                    }
-                    Err(Unopened::Absent(what)) => (GapState::Absent, format!("the cluster has no {what}")),
-                    Err(Unopened::Unmeasurable(failure)) => (GapState::Unmeasurable, failure.message),
-                    Err(Unopened::Unread(failure)) => (GapState::Unread, failure.message),
-                };
+            let (state, why) = match self
+                .open_function(&mut probes, &mut found, function, &without_clients, &pods, accepted)
+                .await
+            {
+                Ok(()) => {
+                    probes.measurable.push(function);
+                    continue;
+                }
+                Err(Unopened::Absent(what)) => (GapState::Absent, format!("the cluster has no {what}")),
+                Err(Unopened::Unmeasurable(failure)) => (GapState::Unmeasurable, failure.message),
+                Err(Unopened::Unread(failure)) => (GapState::Unread, failure.message),
+            };
             found.gaps.push(FunctionGap { function, subject: None, state, why });
         }
         if probes.measurable.iter().any(|function| function.is_operation()) {
@@ -153,6 +163,7 @@ impl KubernetesCluster {
         function: ClusterFunction,
         without_clients: &Failure,
         pods: &AllPods,
+        accepted: &[AcceptedRisk],
     ) -> Result<(), Unopened> {
         let lb = &self.api.lb;
         if function.needs_image() && self.image.is_none() {
@@ -204,11 +215,16 @@ impl KubernetesCluster {
             }
             NodePorts => probes.node_port = Some(open_node_port(self).await?),
             Volumes => {
-                probes.storage = Some(
-                    discover(|| DefaultClass::find(lb))
-                        .await?
-                        .ok_or(Unopened::Absent("default StorageClass"))?,
-                )
+                let class: DefaultClass = discover(|| DefaultClass::find(lb))
+                    .await?
+                    .ok_or(Unopened::Absent("default StorageClass"))?;
+                if let Some(remedy) =
+                    missing_entry(accepted, PROBE_VOLUMES, &class.object()).filter(|_| !self.own)
+                {
+                    let why: String = format!("each attempt would create a volume; {remedy}");
+                    return Err(Failure { message: why, ..observer("") }.into());
+                }
+                probes.storage = Some(class);
             }
             Ingress => self.open_ingress(probes).await?,
             _ => {}
@@ -330,6 +346,15 @@ impl KubernetesCluster {
             ..Http::default()
         };
         Ok((address, HttpStream::of_url(&settings, self.sender_pod.clone())?))
+    }
+
+    /// Deletes the PVCs of the last experiment once they are bound. Describes those that may leave a disk behind.
+    pub async fn release_volumes(&self) -> Vec<String> {
+        let probes = self.observer.functions.read().unwrap_or_else(PoisonError::into_inner).clone();
+        match probes.as_ref().and_then(|probes| probes.storage.as_ref()) {
+            Some(class) => class.release(&self.api.lb).await,
+            None => Vec::new(),
+        }
     }
 
     /// Deletes the objects that an earlier experiment could not delete. The fixture deletes such pods.

@@ -12,6 +12,7 @@ use std::{
 use recoup_model::cluster::{
     discovery::{ExposedWorkload, Placement},
     observation::{Failure, Observed},
+    workloads::{Workload, Workloads},
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ use crate::kubernetes::{
         api::{Api, REQUEST_TIMEOUT},
         failure::observer,
     },
-    discovery::workloads::{self, ALL_PODS, Workload, Workloads},
+    discovery::workloads::{self, ALL_PODS},
     objects::json::{items, text},
     observe::{addresses::Reader, last_known::LastKnown},
     workload::names::pods_in,
@@ -85,7 +86,7 @@ impl AddOns {
     pub fn observe(&self, object: &str) -> Result<Observed, Failure> {
         let all: Arc<Workloads> = self.feed.current()?;
         match all.get(object) {
-            Some(add_on) if add_on.is_daemon_set => {
+            Some(add_on) if add_on.is_per_node() => {
                 let ready: BTreeSet<&String> = add_on.ready_nodes();
                 let was_ready =
                     |node: &&String| self.before.get(object).is_some_and(|nodes| nodes.contains(*node));

@@ -255,8 +255,8 @@ pub struct Accept {
     pub allow_driver: bool,
     /// Do not redact names and addresses in the bundle.
     ///
-    /// By default, recoup removes addresses, server names, the context name, and messages about other users'
-    /// namespaces.
+    /// By default, recoup removes addresses, server names and the context name, and gives pseudonyms to nodes and to
+    /// other people's objects.
     #[arg(long)]
     pub keep_names: bool,
     /// Include log excerpts of the experiments that did not pass.

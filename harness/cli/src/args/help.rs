@@ -70,6 +70,7 @@ const OPTION_GROUPS: &[(&str, &[&str])] = &[
             "node-agent",
             "allow-node-loss",
             "allow-no-workers",
+            "allow-api-outage",
             "full-failover",
             "accept-risks",
             "driver",

@@ -145,7 +145,8 @@ pub struct RunOptions {
     pub ingress_class: Option<String>,
     /// Inject faults into the cluster of this kubeconfig context. This affects its users.
     ///
-    /// Experiments that need node access are skipped unless you add --node-agent.
+    /// Without a selection, `run` disrupts only recoup's own pods. Experiments that need node access are skipped unless
+    /// you add --node-agent.
     #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "delete", "kind_config"])]
     pub disrupt: Option<String>,
     /// The kubeconfig for --disrupt [default: KUBECONFIG, or ~/.kube/config].
@@ -170,15 +171,19 @@ pub struct RunOptions {
     /// Without --workload-image, this implies --deliver-binary.
     #[arg(long, requires = "disrupt")]
     pub node_agent: bool,
-    /// With --disrupt, let any experiment power off or isolate nodes.
+    /// With --disrupt or --adopt, let any experiment power off or isolate nodes.
     ///
-    /// With --adopt, this allows `failover`. Without this flag, only experiments that you name in `recoup run` do that.
+    /// Without this flag, only experiments that you name in `recoup run` do that.
     #[arg(long)]
     pub allow_node_loss: bool,
+    /// Let any experiment disrupt a majority of etcd or all API servers.
+    ///
+    /// With --disrupt or --adopt and without this flag, only experiments that you name in `recoup run` do that.
+    #[arg(long)]
+    pub allow_api_outage: bool,
     /// If your cluster has no workers, use its control plane nodes instead.
     ///
-    /// Some experiments then stop the API, for example `etcd/quorum-loss`. Without this flag, only experiments that you name in
-    /// `recoup run` use the control plane nodes as workers.
+    /// Without this flag, only experiments that you name in `recoup run` use the control plane nodes as workers.
     #[arg(long)]
     pub allow_no_workers: bool,
     /// On a cluster that recoup did not create, let `failover` take more nodes away.

@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    io::{BufRead, BufReader, Write},
     path::{Path, PathBuf},
 };
 
@@ -21,7 +20,7 @@ use recoup_model::{
 };
 use recoup_report::{Redactor, answers_terminal, html, json, junit, readme};
 
-use super::launch;
+use super::{bundle_record::copy_record, launch};
 use crate::{
     args,
     commands::run::run_plans,
@@ -85,7 +84,9 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     let home = std::env::var("HOME").ok();
     let redactor =
         (!args.keep_names).then(|| Redactor::new(args.options.disrupt.as_deref(), &drivers, home.as_deref()));
-    copy_record(&run.join(EVENTS), &args.out.join(EVENTS), redactor, args.keep_logs)?;
+    let (from, to): (PathBuf, PathBuf) = (run.join(EVENTS), args.out.join(EVENTS));
+    copy_record(&from, &to, redactor, &text, args.keep_logs)
+        .with_context(|| format!("{} to {}", from.display(), to.display()))?;
     let results = write_bundle(&file, &text, &args.out)?;
     print(&format!(
         "acceptance report: {}\n\n{}",
@@ -183,31 +184,6 @@ fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec
     Ok(chosen.cloned().collect())
 }
 
-/// Copies a record. With a redactor, names and addresses are replaced, and messages about other people's namespaces are
-/// omitted.
-fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>, keep_logs: bool) -> Result<()> {
-    let context = || format!("{} to {}", from.display(), to.display());
-    let mut copy = || -> std::io::Result<()> {
-        let lines = BufReader::new(zstd::Decoder::new(fs::File::open(from)?)?).lines();
-        let mut writer = zstd::Encoder::new(fs::File::create(to)?, 0)?;
-        for line in lines {
-            let line = line?;
-            match &mut redactor {
-                _ if !keep_logs && line.contains(r#""event":"diagnosed""#) => {}
-                // Most lines are samples without any text.
-                Some(redactor) if line.contains('"') => {
-                    if !line.contains(r#""event":"clusterProgress""#) {
-                        writeln!(writer, "{}", redactor.redact(&line))?;
-                    }
-                }
-                _ => writeln!(writer, "{line}")?,
-            }
-        }
-        writer.finish()?.sync_all()
-    };
-    copy().with_context(context)
-}
-
 fn product(product: &Product) -> String {
     let fields = [
         ("vendor", Some(&product.vendor)),
@@ -279,34 +255,6 @@ mod tests {
             let keys: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
             assert_eq!(keys.join(" "), required);
             assert!(text.ends_with("contact_email_address: \"kubernetes@example.com\"\n"), "{text}");
-        }
-    }
-
-    #[test]
-    fn logs_stay_out_of_a_bundle_unless_they_are_asked_for() {
-        use recoup_model::{
-            record::event::{Event, Record},
-            result::Diagnostics,
-            time::Offset,
-        };
-        let at = Offset(0);
-        let moment = "private".to_owned();
-        let diagnostics = Box::new(Diagnostics {
-            folder: String::new(),
-            around: at,
-            moment,
-            excerpts: Vec::new(),
-            missing: Vec::new(),
-            components: Vec::new(),
-        });
-        let line = Record { at, event: Event::Diagnosed { diagnostics } }.to_json().unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let [from, to] = ["from", "to"].map(|name| folder.path().join(name));
-        fs::write(&from, zstd::encode_all(&line[..], 0).unwrap()).unwrap();
-        for keep_logs in [false, true] {
-            copy_record(&from, &to, None, keep_logs).unwrap();
-            let copied = String::from_utf8(zstd::decode_all(fs::File::open(&to).unwrap()).unwrap()).unwrap();
-            assert_eq!(copied.contains("private"), keep_logs);
         }
     }
 

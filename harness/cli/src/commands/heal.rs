@@ -64,7 +64,8 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
             left += usize::from(healed.outcome.is_err());
             text += &format!("{}: {healed}\n", healed.run);
         }
-        checked.extend(report.checked);
+        let sort: &str = if kind.needs_context() { "context" } else { "kind cluster" };
+        checked.extend(report.checked.iter().map(|name| format!("the {sort} {name}")));
         unchecked.extend(report.unchecked);
         text.extend(report.in_use.iter().map(|why| format!("skipped: {why}\n")));
         // The undo logs are the same for every provider.
@@ -101,19 +102,14 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
         }
     }
     text.extend(unchecked.iter().map(|why| format!("not checked: {why}\n")));
-    if found_nothing && left == 0 {
-        let clusters: String = if checked.is_empty() || !unchecked.is_empty() {
-            String::new()
-        } else {
-            format!(", or on {}", humanize::list(&checked))
-        };
-        let subject: &str = if unchecked.is_empty() {
-            "nothing is left to undo"
-        } else {
-            "no undo log lists anything to undo"
-        };
-        text += &format!("{subject} in {}{clusters}\n", runs.display());
-    }
+    let mut looked_at: Vec<String> = vec![format!("the undo logs in {}", runs.display())];
+    looked_at.extend(checked);
+    let subject: &str = match (found_nothing && left == 0, unchecked.is_empty()) {
+        (true, true) => "nothing is left to undo; checked",
+        (true, false) => "found nothing to undo, but checked only",
+        (false, _) => "checked",
+    };
+    text += &format!("{subject} {}\n", humanize::list(looked_at));
     advise(&text)?;
     if left == 0 && unchecked.is_empty() {
         return Ok(Exit::Passed);

@@ -43,6 +43,7 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         host_access: args.allow_host_access,
         node_loss: args.allow_node_loss,
         no_workers: args.allow_no_workers,
+        api_outage: args.allow_api_outage,
         full_failover: args.full_failover,
         ..Consent::default()
     };

@@ -2,6 +2,7 @@
 
 mod accept;
 mod baseline;
+mod bundle_record;
 mod check;
 mod cluster;
 mod compare;
@@ -71,6 +72,7 @@ pub fn main() -> ExitCode {
         }
     };
     output::set_verbose(cli.verbose);
+    recoup_engine::recorder::register_environment();
     let run = || {
         let _log = init_diagnostics(cli.log.as_deref())?;
         run_command(cli.command)

@@ -24,6 +24,7 @@ impl Flags {
             .switch("--node-agent", options.node_agent)
             .switch("--allow-node-loss", options.allow_node_loss)
             .switch("--allow-no-workers", options.allow_no_workers)
+            .switch("--allow-api-outage", options.allow_api_outage)
             .switch("--full-failover", options.full_failover)
             .values("--kind-config", &options.kind_config.file)
             .values("--image", &options.creation.image)

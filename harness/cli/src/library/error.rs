@@ -103,5 +103,5 @@ impl fmt::Debug for Error {
 /// Formats an error with its causes. Omits the CLI's advice, which refers to flags that tests do not have.
 pub fn describe(error: &anyhow::Error) -> String {
     let text: String = crate::exit::with_causes(error);
-    recoup_report::printable(&recoup_model::credentials::hide_in_urls(&with_program(&text)))
+    recoup_report::printable(&recoup_model::secrets::hide(&with_program(&text)))
 }

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use recoup_engine::EngineError;
-use recoup_model::{remedy::through_cargo, result::RunResult};
+use recoup_model::{remedy::through_cargo, result::RunResult, secrets};
 use recoup_report::printable;
 use tokio::sync::oneshot;
 
@@ -35,7 +35,7 @@ pub fn with_program(message: &str) -> String {
 
 /// Prints a result that recommends commands.
 pub fn advise(text: &str) -> Result<()> {
-    print(&with_program(text))
+    print(&with_program(&secrets::hide(text)))
 }
 
 /// Formats the results of a run, with details if `--verbose` is set.
@@ -55,7 +55,7 @@ pub fn print(text: &str) -> Result<()> {
 /// Writes a line to stderr, as [`printable`] text. It may block: while experiments run, use [`super::terminal`].
 pub fn tell(text: &str) {
     // The command continues even if stderr is closed.
-    writeln!(io::stderr(), "{}", printable(&with_program(text))).ok();
+    writeln!(io::stderr(), "{}", printable(&with_program(&secrets::hide(text)))).ok();
 }
 
 /// Writes each message of a log as [`printable`] text.
@@ -63,7 +63,7 @@ pub struct Filtered<W>(pub W);
 
 impl<W: Write> Write for Filtered<W> {
     fn write(&mut self, message: &[u8]) -> io::Result<usize> {
-        self.0.write_all(printable(&String::from_utf8_lossy(message)).as_bytes())?;
+        self.0.write_all(printable(&secrets::hide(&String::from_utf8_lossy(message))).as_bytes())?;
         Ok(message.len())
     }
 

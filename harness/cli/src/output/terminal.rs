@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_model::humanize::count;
+use recoup_model::{humanize::count, secrets};
 use recoup_report::printable;
 
 use super::print::{is_verbose, with_program};
@@ -94,13 +94,13 @@ impl Terminal {
         self.sent.load(Relaxed).saturating_sub(self.done.load(Relaxed))
     }
 
-    /// Writes a line, as [`printable`] text. Never blocks.
+    /// Writes a line, as [`printable`] text without secrets. Never blocks.
     pub fn say(&self, text: &str) {
         if self.waiting() >= LINES {
             self.dropped.fetch_add(1, Relaxed);
         } else {
             self.report_dropped();
-            self.send(OutputMessage::Line(printable(&with_program(text))));
+            self.send(OutputMessage::Line(printable(&with_program(&secrets::hide(text)))));
         }
     }
 

@@ -78,7 +78,7 @@ fn a_bundle_verifies_and_any_change_to_it_is_reported() {
     let missing = "\nNOT TESTABLE   Does the provider fail over etcd? The experiment needs the vendor's driver (--driver).";
     assert!(out.contains(missing), "{out}");
     let readme = fs::read_to_string(dir.join("bundle/README.md")).unwrap();
-    let row = "| Does another scheduler take over? | yes | scheduler/lease-expiry/kill PASS, the worst of 2 repetitions (on recoup-ha-control-plane";
+    let row = "| Does another scheduler take over? | yes | scheduler/lease-expiry/kill PASS, the worst of 2 repetitions (on control-plane-1 and";
     for text in ["**SIMULATED: ", row, "clusters of three zones"] {
         assert!(readme.contains(text), "{readme}");
     }

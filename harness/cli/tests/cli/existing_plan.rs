@@ -77,7 +77,7 @@ fn the_preview_includes_the_faults_of_the_node_agent() {
 
 #[test]
 fn a_node_is_taken_away_only_on_request() {
-    for selection in ["", "--all", "node", "node/ failover"] {
+    for selection in ["--all", "node", "node/ failover"] {
         let skipped =
             decision(MANAGED, &format!("{selection} --driver power --node-agent"), "node/loss/stopped");
         assert!(skipped.contains("--allow-node-loss"), "{selection}: {skipped}");
@@ -120,10 +120,10 @@ fn zones_have_their_own_names_and_unreachable_servers_are_known_before_the_fault
 fn two_nodes_are_taken_away_at_once_only_with_their_own_consent() {
     let roles = [SERVERS, MANAGED].concat();
     let decide = |args: &str| decision(&roles, &format!("{args} --driver power"), "failover/overlap");
-    for args in ["failover", "failover --allow-node-loss", "--all --allow-node-loss"] {
+    for args in ["failover", "failover/overlap", "failover --allow-node-loss", "--all --allow-node-loss"] {
         assert!(decide(args).contains("--full-failover"), "{args}");
     }
-    for args in ["failover --full-failover", "failover/overlap"] {
+    for args in ["failover --full-failover", "failover/overlap --full-failover"] {
         assert_eq!(decide(args), "stopNode");
     }
 }
@@ -143,10 +143,10 @@ fn the_binary_is_delivered_only_for_a_named_experiment_or_on_request() {
             "node/loss/stopped",
         )
     };
-    for args in ["", "--all", "node", "node failover"] {
+    for args in ["--all", "node", "node failover"] {
         assert!(loss(args)["skipped"].to_string().contains("--deliver-binary"), "{args}");
     }
-    for args in ["node/loss", "--deliver-binary", "--node-agent"] {
+    for args in ["node/loss", "--all --deliver-binary", "--all --node-agent"] {
         assert_eq!(loss(args)["willRun"], true, "{args}");
     }
 }
@@ -158,7 +158,10 @@ fn control_plane_nodes_replace_workers_only_on_request() {
     };
     assert_eq!(["", "--allow-node-loss", "--allow-no-workers"].map(needs_flag), [true, true, false]);
     assert_eq!(planned(SERVERS, "workload/kill --node-agent", "workload/kill/one")["willRun"], true);
-    assert_eq!(decision(SERVERS, "--driver power --allow-node-loss", "failover/control-plane"), "stopNode");
+    assert_eq!(
+        decision(SERVERS, "--all --driver power --allow-node-loss", "failover/control-plane"),
+        "stopNode"
+    );
 }
 
 #[test]

@@ -90,8 +90,9 @@ fn a_strict_plan_does_not_pass_without_a_response_that_may_hide_a_risk() {
         assert!([0, 3, 4].contains(&code), "{name}: {code}: {said}");
         unneeded.extend((code == 0).then_some(name));
     }
-    // No rule reads the namespace, kube-proxy's DaemonSet, the IngressClasses or the version.
-    assert_eq!(unneeded, ["kube-system", "kube-proxy", "ingressclasses", "version"]);
+    // No rule reads the namespace, kube-proxy's DaemonSet, the IngressClasses or the version. etcd's pods are
+    // listed only to ask them for the members, which few kubeconfigs allow.
+    assert_eq!(unneeded, ["kube-system", "pods", "kube-proxy", "ingressclasses", "version"]);
 }
 
 #[test]
@@ -162,7 +163,10 @@ fn heal_reports_a_node_that_is_off_in_the_current_context() {
         true => ("200 OK", r#"{"kind": "PartialObjectMetadataList", "items": null}"#),
         false => cluster(path, 0),
     });
-    assert!(said.contains("no undo log lists anything") && !said.contains("context theirs"), "{said}");
+    assert!(
+        said.contains("found nothing to undo") && said.contains("and the current context theirs"),
+        "{said}"
+    );
     let (code, said) = against("heal", |_| FORBIDDEN);
     assert!(code == 3 && said.contains("not checked: the current context theirs"), "{code}: {said}");
 }

@@ -14,6 +14,7 @@ mod explore;
 mod failed_reads;
 mod fallback;
 mod files;
+mod harm;
 mod help;
 mod image;
 mod import;
@@ -21,6 +22,8 @@ mod incidents;
 mod inputs;
 mod interrupted;
 mod kind_config;
+mod leaks;
+mod mock_cluster;
 mod needs_real;
 mod observe;
 mod observe_outcomes;
@@ -74,7 +77,10 @@ fn run_recoup(dir: &Path, args: &[&str]) -> (i32, String, String) {
 /// Without Docker, `recoup heal` can only read the undo logs, so it exits with 3.
 fn assert_no_undo_is_pending(dir: &Path) {
     let (code, stdout, _) = run_recoup(dir, &["heal"]);
-    assert!(code == 3 && stdout.contains("no undo log lists anything to undo"), "{code}: {stdout}");
+    assert!(
+        code == 3 && stdout.contains("found nothing to undo, but checked only the undo logs"),
+        "{code}: {stdout}"
+    );
 }
 
 /// The directory of the only run.

@@ -126,7 +126,7 @@ fn an_interrupted_command_can_clean_up_and_its_exit_status_is_recorded() {
     let (code, stdout, _) = read(&child.wait_with_output().unwrap());
     assert_eq!(code, 130, "{stdout}{rest}");
     assert!(rest.contains("output: undone"), "{rest}");
-    assert!(stdout.contains("exit status: 5; its last line: undone"), "{stdout}");
+    assert!(stdout.contains("exit status: 5") && !stdout.contains("undone"), "{stdout}");
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn secrets_in_arguments_and_urls_reach_no_file() {
     let options = ["--log", "observe.log", "--timeout", "500ms", "--url", &url];
     let command = ["--", "./login", "--frob=s3cret-1", "s3cret-2"];
     let (code, said) = observe(dir.path(), &[&options[..], &command].concat());
-    assert!(code == 1 && said.contains("its last line: got *** *** ***"), "{code}: {said}");
+    assert!(code == 1 && said.contains("output: got *** *** ***"), "{code}: {said}");
     assert!(!said.contains("s3cret"), "{said}");
     let files = fs::read_dir(only_run(dir.path())).unwrap().map(|file| file.unwrap().path());
     let files: Vec<_> = files.chain([dir.path().join("observe.log")]).collect();

@@ -1,6 +1,6 @@
 //! The state shared by all parts of an experiment.
 //!
-//! All steps of an experiment share a `Context`. It holds the cluster, the recorder and the proxy. Five parts own the
+//! All steps of an experiment share a `Context`. It holds the cluster, the recorder and the proxy. Six parts own the
 //! remaining state:
 //!
 //! | Part | State |
@@ -8,6 +8,7 @@
 //! | `Changes` | Changes to the cluster, and their undo actions |
 //! | `ActiveFaults` | The faults that are in effect |
 //! | `Targeting` | Random choices, and each step's target nodes |
+//! | `Protection` | What the guards protect, on a cluster that recoup did not create |
 //! | `SetupState` | The application, canaries and local processes |
 //! | `Monitoring` | Probes and CPU measurements |
 //!
@@ -18,6 +19,7 @@ mod changes;
 mod faults;
 mod monitoring;
 mod overlap;
+pub(crate) mod protection;
 mod setup_state;
 mod targeting;
 
@@ -35,8 +37,9 @@ pub use self::{
     changes::Changes,
     faults::{ActiveFaults, ManualRepair},
     monitoring::Monitoring,
+    protection::Protection,
     setup_state::{CleanupPolicy, SetupState},
-    targeting::{ChosenNode, Targeting},
+    targeting::Targeting,
 };
 use crate::{
     canaries::Canaries,
@@ -67,6 +70,8 @@ pub struct Context {
     pub faults: ActiveFaults,
     /// The random choices and the targets of the steps.
     pub targeting: Targeting,
+    /// What the guards protect. `None` on recoup's own clusters, and without a node event.
+    pub protection: Option<Protection>,
     /// The application, canaries and local processes.
     pub setup: SetupState,
     /// The probes and CPU measurements.

@@ -10,6 +10,7 @@ use recoup_model::{
     actions::{ApiAction, ApiReport},
     cluster::objects::ObjectRef,
     faults::{Step, Target},
+    schedule::{ChosenNode, Slot},
     trials::seed::step_seed,
 };
 
@@ -26,15 +27,7 @@ pub struct Targeting {
     prefetched: Arc<Mutex<Vec<(ApiAction, ApiReport)>>>,
     workloads: Arc<OnceLock<BTreeSet<ObjectRef>>>,
     chosen: Vec<ChosenNode>,
-}
-
-/// A node that a target selects instead of a random one.
-#[derive(Clone)]
-pub struct ChosenNode {
-    pub target: Target,
-    pub node: String,
-    /// The reason, for the step's description.
-    pub why: String,
+    avoided: BTreeSet<String>,
 }
 
 impl Targeting {
@@ -47,12 +40,19 @@ impl Targeting {
             prefetched: Arc::default(),
             workloads: Arc::default(),
             chosen: Vec::new(),
+            avoided: BTreeSet::new(),
         }
     }
 
-    /// Overrides the random choice for some targets.
-    pub fn choose(&mut self, chosen: Vec<ChosenNode>) {
-        self.chosen = chosen;
+    /// Overrides the random choices with those of the schedule.
+    pub fn follow(&mut self, slot: &Slot) {
+        self.chosen.clone_from(&slot.chosen);
+        self.avoided.clone_from(&slot.avoided);
+    }
+
+    /// Whether the guards would reject a node event on this node.
+    pub fn avoids(&self, node: &str) -> bool {
+        self.avoided.contains(node)
     }
 
     /// The node that was chosen for `target`, if any.

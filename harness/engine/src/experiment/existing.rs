@@ -9,21 +9,20 @@ use recoup_clusters::{
 use recoup_model::{
     action::Capability,
     cluster::{
+        discovery::FunctionGap,
         observation::{Conn, Endpoint, Observation},
         topology::NodeRole,
     },
-    faults::{Effect, Target},
+    faults::{Effect, Step, Target},
     humanize,
-    plan::{Plan, ResolvedPlan, node_loss::takes_node_away},
+    plan::{Plan, ResolvedPlan},
     suite::{Assertion, Milestone, Pattern},
 };
 
 /// Replaces or omits the parts of a plan that the cluster cannot support.
 pub(super) fn adapt(plan: &mut Plan, cluster: &dyn Cluster, capabilities: &[Capability]) {
     plan.substitute_node_loss(capabilities);
-    if plan.allows_node_loss {
-        plan.use_zones_of(&cluster.fingerprint().nodes);
-    }
+    plan.use_zones_of(&cluster.fingerprint().nodes);
     let has_servers = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().is_some()
         && unreachable_servers(cluster).is_empty();
     let is_hidden = |pattern: Pattern| {
@@ -54,7 +53,10 @@ pub(super) fn skip_reason(plan: &Plan, cluster: &dyn Cluster) -> Option<String> 
             humanize::list(unreachable)
         ))
     } else if zones.len() < 2
-        && plan.steps.iter().any(|step| step.on() == Some(&Target::WorkloadZone) && takes_node_away(step))
+        && plan
+            .steps
+            .iter()
+            .any(|step| step.on() == Some(&Target::WorkloadZone) && step.has(Effect::takes_node))
     {
         Some("the experiment needs workers in two zones (label topology.kubernetes.io/zone)".to_owned())
     } else if cluster.has_private_nodes() && plan.causes(cuts_route) {
@@ -114,18 +116,36 @@ pub(super) fn describe_missing(
     format!("the experiment needs {needed}: {advice}")
 }
 
-/// Describes a condition that no stream can decide, whichever node becomes the target.
-pub(super) fn unmatched_pattern(plan: &ResolvedPlan, cluster: &dyn Cluster) -> Option<String> {
-    if !cluster.fingerprint().provider.needs_context() || plan.first_pass.is_some() {
+/// Says why the experiment could not pass, whichever node becomes the target and however well the cluster recovers.
+pub(super) fn why_no_pass(plan: &ResolvedPlan, cluster: &dyn Cluster) -> Option<String> {
+    if cluster.capabilities().contains(&Capability::Disposable) || plan.first_pass.is_some() {
         return None;
     }
-    let nodes: Vec<String> = cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect();
+    let nodes: Vec<String> = cluster.fingerprint().hosts().into_iter().map(|node| node.name).collect();
     let matches = |pattern: &Pattern| {
         let mut targets = [&[], &nodes[..]].into_iter().chain(nodes.chunks(1));
         targets.any(|targets| plan.streams.iter().any(|stream| pattern.fits(&stream.name, targets, &nodes)))
     };
-    let Pattern(unmatched) = required_patterns(plan).find(|pattern| !matches(pattern))?;
-    Some(format!("the experiment needs the streams {unmatched}, which recoup cannot measure on this cluster"))
+    if let Some(Pattern(unmatched)) = required_patterns(plan).find(|pattern| !matches(pattern)) {
+        return Some(format!(
+            "the experiment needs the streams {unmatched}, which recoup cannot measure on this cluster"
+        ));
+    }
+    let mut required =
+        plan.assertions.iter().filter_map(Assertion::availability).filter(|settings| !settings.optional);
+    let unmeasured =
+        required.find(|settings| !settings.patterns().first().is_some_and(matches)).map(|settings| {
+            let gap: Option<&FunctionGap> = plan.discovery.gaps_of(settings.function()).next();
+            gap.map_or_else(
+                || format!("recoup cannot measure {} on this cluster", settings.title()),
+                ToString::to_string,
+            )
+        });
+    let why: String = unmeasured.or_else(|| plan.required_gaps().next().map(ToString::to_string))?;
+    plan.steps
+        .iter()
+        .any(Step::is_fault)
+        .then(|| format!("no fault was injected, because the experiment could not pass: {why}"))
 }
 
 /// The patterns without which there is no verdict. Other assertions use whichever of their streams exist.

@@ -12,6 +12,7 @@ use recoup_model::{
     faults::{Effect, LONGEST_GRACE, Step},
     plan::{ResolvedPlan, majority, requirements::requirements, room::missing_capacity},
     record::event::{Event, Phase, Record, Stage},
+    schedule::protects_quorum,
 };
 use tokio::{
     task::JoinSet,
@@ -250,6 +251,9 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let mut following = RecordFollower::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
     let period = Pace::of(plan).recovery_period;
+    let keeps_api: bool = context.protection.is_some()
+        && plan.causes(Effect::takes_node)
+        && protects_quorum(plan, context.cluster.fingerprint());
     let mut undone = false;
     loop {
         tokio::select! {
@@ -270,6 +274,14 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
             recorder.note(
                 "ending the faults early, because all milestones expected during the faults were reached",
             );
+            context.faults.early_end().cancel();
+        }
+        if !undone
+            && keeps_api
+            && !context.faults.early_end().is_cancelled()
+            && live.has_lost_api(recorder.clock().now())
+        {
+            recorder.note("ending the faults early, because the API is still down after its budget");
             context.faults.early_end().cancel();
         }
         if let Some(repair) = context.faults.manual_repair()

@@ -2,7 +2,6 @@
 
 pub(crate) mod audit;
 pub(crate) mod checks;
-pub(crate) mod consent;
 pub(crate) mod diagnostics;
 mod existing;
 mod failing_components;

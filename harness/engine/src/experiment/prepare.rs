@@ -55,19 +55,24 @@ pub(super) struct Prepared {
     pub(super) ready: Result<Ready, ExperimentError>,
 }
 
+/// Changes nothing if the guards have not given their `admission`.
 pub(super) async fn prepare(
     context: &Context,
     plan: &mut Plan,
     provider: &dyn Provider,
     shared: &SharedSetup,
+    admission: Result<(), ExperimentError>,
 ) -> Prepared {
     let Context { cluster, .. } = context;
     let mut prepared = Prepared {
         backoffs: Vec::new(),
         configuration: cluster.configuration().clone(),
         unsafe_membership: None,
-        ready: Ok(Ready::default()),
+        ready: admission.map(|()| Ready::default()),
     };
+    if prepared.ready.is_err() {
+        return prepared;
+    }
     if plan.first_pass.is_some() {
         prepared.ready = super::first_pass::prepare(context, plan, provider, shared)
             .await
@@ -106,7 +111,7 @@ pub(super) async fn prepare(
     let mut discovery = Discovery::default();
     if let Ok(fixture) = &mut fixture {
         let streams: Vec<Stream> = plan.function_streams(&cluster.fingerprint().nodes, &fixture.unrouted);
-        discovery = cluster.open_functions(&plan.probed_functions(), &streams).await;
+        discovery = cluster.open_functions(&plan.probed_functions(), &streams, &plan.accepted_risks).await;
         for gap in &discovery.gaps {
             let finding: String = match gap.state {
                 GapState::Absent => continue,

@@ -5,6 +5,7 @@ use recoup_clusters::{
     manifests::{self, Programs},
 };
 use recoup_model::{
+    action::Capability,
     actions::ApiAction,
     cluster::{discovery::Discovery, topology::NodeRole},
     plan::Plan,
@@ -19,7 +20,7 @@ use crate::{
         self,
         shared::{Reuse, SharedSetup},
     },
-    undo::heal::heal_from_api,
+    undo::heal::{Own, heal_from_api},
 };
 
 /// A cluster whose preparation has succeeded.
@@ -48,8 +49,11 @@ pub(crate) async fn put_setup(
 ) -> Result<(), ExperimentError> {
     let Context { cluster, changes, recorder, .. } = context;
     let notes = cluster.request(&ApiAction::Notes).await.unwrap_or_default().notes;
+    let is_own: bool = cluster.capabilities().contains(&Capability::Disposable);
     let own = [changes.undo_log().pending(), shared.entries()].concat();
-    for healed in heal_from_api(provider, &cluster.fingerprint().cluster, notes, &own).await {
+    for healed in
+        heal_from_api(provider, &cluster.fingerprint().cluster, notes, Own::Keep(&own), is_own).await
+    {
         recorder.note(format!("left by run {}: {healed}", healed.run));
         healed.outcome?;
     }

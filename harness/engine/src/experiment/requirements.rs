@@ -5,7 +5,6 @@ use recoup_model::{
     action::Capability,
     cluster::{
         observation::Observation,
-        risk::Risk,
         topology::{Node, NodeRole, ProviderKind},
     },
     faults::Step,
@@ -14,10 +13,10 @@ use recoup_model::{
         requirements::{requirements, targets_workers},
     },
     result::{Reason, ReasonKind},
+    schedule::{missing_consent, missing_overlap_consent},
 };
 
-use super::{consent, existing};
-pub use crate::steps::quorum::{SkippedFault, predict as predict_quorum_loss};
+use super::existing;
 
 /// recoup adds no nodes for an experiment that needs more than this many of one role, because all nodes run
 /// on one host.
@@ -70,9 +69,9 @@ pub fn missing_release(plan: &Plan) -> Option<Reason> {
     plan.lacks_release().then(|| ReasonKind::Consent.skip(why))
 }
 
-/// Returns a reason for each requirement of the experiment that this cluster does not meet, regardless of its risks.
+/// Returns a reason for each requirement of the experiment that this cluster does not meet.
 pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<Reason> {
-    decide(plan, cluster, cluster.capabilities(), &[]).skipped
+    decide(plan, cluster, cluster.capabilities()).skipped
 }
 
 /// What a run does with an experiment.
@@ -81,13 +80,11 @@ pub struct Decision {
     pub plan: Plan,
     /// The reasons why the experiment does not run. Empty if it does.
     pub skipped: Vec<Reason>,
-    /// The reasons why some of the possible targets are not used.
-    pub spared: Vec<String>,
 }
 
-/// Decides whether and how an experiment runs on a cluster with these capabilities and risks. `recoup plan` and
+/// Decides whether and how an experiment runs on a cluster with these capabilities. `recoup plan` and
 /// `recoup run` both call this function.
-pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability], risks: &[Risk]) -> Decision {
+pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Decision {
     let mut plan = plan.clone();
     let fingerprint = cluster.fingerprint();
     plan.allow_for_shared_nodes(&fingerprint.nodes);
@@ -98,20 +95,16 @@ pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability], r
     if skipped.is_empty() && fingerprint.provider.needs_context() {
         skipped.extend(existing::skip_reason(&plan, cluster).map(|why| ReasonKind::Unmet.skip(why)));
     }
-    let mut spared: Vec<String> = Vec::new();
-    if skipped.is_empty() && !capabilities.contains(&Capability::Disposable) {
-        skipped.extend(consent::missing(&plan, fingerprint).map(|why| ReasonKind::Consent.skip(why)));
-        match consent::rejected_reboots(&plan, fingerprint, risks) {
-            (reasons, true) if skipped.is_empty() => {
-                skipped.extend(reasons.into_iter().map(|why| ReasonKind::Unmet.skip(why)))
-            }
-            (reasons, _) => spared = reasons,
-        }
-    } else if !capabilities.contains(&Capability::Disposable) {
-        // The user has not asked for such an experiment, whatever else it lacks.
-        skipped.extend(plan.missing_failover_consent().map(|why| ReasonKind::Consent.skip(why)));
+    if !capabilities.contains(&Capability::Disposable) {
+        // The user has not asked for an overlap, whatever else the experiment lacks.
+        let missing: Option<String> = if skipped.is_empty() {
+            missing_consent(&plan, fingerprint)
+        } else {
+            missing_overlap_consent(&plan)
+        };
+        skipped.extend(missing.map(|why| ReasonKind::Consent.skip(why)));
     }
-    Decision { plan, skipped, spared }
+    Decision { plan, skipped }
 }
 
 /// Says why an experiment that needs recoup's pods cannot have them.
@@ -214,7 +207,7 @@ pub(crate) fn unobserved_stream(
             format!("the stream {name} needs a direct connection to recoup's pods on the workers")
         }
         Some(name) => format!("the stream {name} needs recoup's pods on the workers"),
-        None => existing::unmatched_pattern(plan, cluster)?,
+        None => existing::why_no_pass(plan, cluster)?,
     };
     Some(missing + &found.collect::<String>())
 }

@@ -46,13 +46,14 @@ pub async fn run(
     risks: &[Risk],
     provider: &dyn Provider,
     shared: &SharedSetup,
+    admission: Result<(), ExperimentError>,
 ) -> Result<ExperimentResult, EngineError> {
     let Context { cluster, recorder, .. } = context;
     let is_first_pass = plan.first_pass.is_some();
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
     let Prepared { backoffs, configuration, unsafe_membership, ready } =
-        remove_if_cancelled(context, prepare(context, &mut plan, provider, shared)).await?;
+        remove_if_cancelled(context, prepare(context, &mut plan, provider, shared, admission)).await?;
     let ready = match ready {
         Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. }))
             if is_first_pass || is_plain(&plan) =>

@@ -10,12 +10,12 @@ use std::{
 };
 
 use recoup_model::{
-    credentials::hide_in_urls,
     history::HistoryEntry,
     record::{
         event::{Activity, Event, Record, WatchEvent},
         lines::Lines,
     },
+    secrets,
     time::Offset,
 };
 use tokio::time::{Instant, sleep};
@@ -74,7 +74,7 @@ struct Inner {
 }
 
 /// Returns true for event types that occur thousands of times. Of these, only samples and gaps in the history
-/// can contain a URL.
+/// contain messages.
 fn is_frequent(event: &Event) -> bool {
     matches!(
         event,
@@ -87,31 +87,46 @@ fn is_frequent(event: &Event) -> bool {
     )
 }
 
-/// Redacts passwords and tokens from the URLs in an event. Error messages of clients and commands often
-/// repeat such URLs.
-fn without_credentials(mut event: Event) -> Event {
+/// Registers the secrets in this process's environment, which commands inherit and may print.
+pub fn register_environment() {
+    let variables = std::env::vars_os();
+    secrets::register_variables(
+        variables.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())),
+    );
+}
+
+/// Removes the secrets from an event. Error messages of servers, clients and commands often repeat them.
+fn without_secrets(mut event: Event) -> Event {
     match &mut event {
         Event::Sample(sample) => {
             if let Some(failure) = &mut sample.failure {
-                failure.message = hide_in_urls(&failure.message).into_owned();
+                failure.message = secrets::hide(&failure.message).into_owned();
             }
             event
         }
         Event::History { entry } => {
             if let HistoryEntry::Interrupted { reason, .. } = &mut **entry {
-                *reason = hide_in_urls(reason).into_owned();
+                *reason = secrets::hide(reason).into_owned();
             }
             event
         }
         other if is_frequent(other) => event,
         _ => {
             let record = Record { at: Offset::default(), event };
-            let hidden = record.to_json().ok().and_then(|json| {
-                let json = String::from_utf8_lossy(&json);
-                let hidden = Some(hide_in_urls(&json)).filter(|hidden| *hidden != json)?;
-                Record::from_json(hidden.as_bytes()).ok()
-            });
-            hidden.unwrap_or(record).event
+            let hide = || -> serde_json::Result<Option<Record>> {
+                let mut json: serde_json::Value = serde_json::from_slice(&record.to_json()?)?;
+                secrets::hide_in(&mut json)
+                    .then(|| Record::from_json(&serde_json::to_vec(&json)?))
+                    .transpose()
+            };
+            match hide() {
+                Ok(hidden) => hidden.unwrap_or(record).event,
+                Err(error) => Event::Note {
+                    message: format!(
+                        "an event was not recorded, because it is invalid without its secrets: {error}"
+                    ),
+                },
+            }
         }
     }
 }
@@ -119,6 +134,7 @@ fn without_credentials(mut event: Event) -> Event {
 impl Recorder {
     /// Creates the file.
     pub fn create(path: &Path, clock: Clock, listener: Listener) -> Result<Recorder, EngineError> {
+        register_environment();
         let file = OpenOptions::new().create_new(true).append(true).open(path);
         Recorder::write_to(file, path, clock, listener)
     }
@@ -183,7 +199,7 @@ impl Recorder {
     }
 
     fn record_if(&self, is_current: impl Fn(u64) -> bool, event: Event) {
-        let event = without_credentials(event);
+        let event = without_secrets(event);
         // Hold the lock until the line is queued, so that the file has the events in order.
         let mut inner = lock(&self.inner);
         if !is_current(inner.number) {

@@ -25,7 +25,7 @@ use crate::{
     experiment::{leftovers::find_remaining_leftovers, setup_failures::SetupFailures},
     signals::unless_cancelled,
     undo::{
-        heal::{self, heal_cluster},
+        heal::{self, Own, heal_cluster},
         undo_log::{Scope, UndoLog},
     },
 };
@@ -234,8 +234,14 @@ impl Session {
         unless_cancelled(&cancel, self.lock(name)).await??;
         let mut lock = self.locks.get(name).cloned();
         let own = [self.shared.entries(), self.undo_log.pending_in(Scope::Relay..)].concat();
-        let healing =
-            heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), requested.adopt, &own);
+        let healing = heal_cluster(
+            &self.settings.runs,
+            &*self.provider,
+            name,
+            lock.as_deref(),
+            requested.adopt,
+            Own::Keep(&own),
+        );
         for message in unless_cancelled(&cancel, healing).await?? {
             self.recorder.note(message);
         }
@@ -254,6 +260,12 @@ impl Session {
         if created {
             let name = name.clone();
             self.undo_log.write_within_limit(move |undo_log| undo_log.made(&name)).await?;
+        }
+        if let Some(identity) = unless_cancelled(&cancel, self.provider.identity(name)).await?? {
+            let name = name.clone();
+            self.undo_log
+                .write_within_limit(move |undo_log| undo_log.identify(kind, &name, identity))
+                .await?;
         }
         // The cluster may have been created since the last attempt to lock it.
         unless_cancelled(&cancel, self.lock(name)).await??;

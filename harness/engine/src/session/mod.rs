@@ -1,5 +1,6 @@
 //! A run: its settings, its clusters, the attempts of its experiments, and its teardown.
 
+pub(crate) mod admission;
 mod batches;
 pub(crate) mod clusters;
 mod informer_backoff;

@@ -27,7 +27,7 @@ use super::{
     teardown::{Locks, Teardown},
 };
 use crate::{
-    context::{ActiveFaults, Changes, CleanupPolicy, Context, Monitoring, SetupState, Targeting},
+    context::{ActiveFaults, Changes, CleanupPolicy, Context, Monitoring, Protection, SetupState, Targeting},
     error::EngineError,
     experiment::setup_failures::SetupFailures,
     interception::{self, relays::Interception},
@@ -66,6 +66,10 @@ pub struct Session {
     pub(super) risks: BTreeMap<String, Vec<Risk>>,
     /// The experiment after which a node did not recover, by the cluster's UID.
     pub(super) unrecovered: BTreeMap<String, String>,
+    /// What the guards protect on each cluster that recoup did not create, by the cluster's UID.
+    pub(super) protections: BTreeMap<String, Protection>,
+    /// Whether an experiment of the run has a node event.
+    pub(super) has_node_events: bool,
     pub(super) informer_backoff: InformerBackoff,
     pub(super) locks: Locks,
     /// The cluster that was recorded most recently.
@@ -136,6 +140,8 @@ impl Session {
             setup_failures: BTreeMap::new(),
             risks: BTreeMap::new(),
             unrecovered: BTreeMap::new(),
+            protections: BTreeMap::new(),
+            has_node_events: experiments.iter().any(Plan::has_node_event),
             informer_backoff: InformerBackoff::default(),
             locks: Locks::new(),
             current: None,
@@ -205,6 +211,7 @@ impl Session {
             changes,
             faults: ActiveFaults::default(),
             targeting: Targeting::new(seed),
+            protection: None,
             setup: SetupState::new(self.stand_ins.clone(), cleanup),
             monitoring: Monitoring::new(self.settings.is_check),
             proxy: self.proxy.clone(),

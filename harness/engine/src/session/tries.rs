@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
-    plan::{EarlierAttempt, Plan, node_loss::takes_node_away},
+    plan::{EarlierAttempt, Plan},
     record::event::{Activity, Event, Stage},
     result::{ExperimentResult, Reason, ReasonKind, Verdict},
     time::Span,
@@ -93,12 +93,6 @@ impl Session {
         if lacks.is_empty() {
             let cluster = self.cluster(&plan.profile).await?;
             lacks = cluster_lacks(plan, &*cluster);
-            // Only an experiment that can otherwise run is worth an inspection.
-            if lacks.is_empty() && plan.steps.iter().any(takes_node_away) {
-                let cancel = self.settings.cancel.clone();
-                let risks = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
-                lacks = decide(plan, &*cluster, cluster.capabilities(), &risks).skipped;
-            }
         }
         Ok(lacks)
     }
@@ -188,7 +182,7 @@ impl Session {
     ) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
         self.wait_for_informers(&cluster.fingerprint().instance, plan).await?;
-        let plan = &decide(plan, &*cluster, cluster.capabilities(), &[]).plan;
+        let plan: &mut Plan = &mut decide(plan, &*cluster, cluster.capabilities()).plan;
         self.check_pod_network(plan, &*cluster).await?;
         // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();
@@ -198,14 +192,16 @@ impl Session {
             .wrapping_add(plan.unconfirmed_regressions() as u64);
         let risks = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
-        context.targeting.choose(super::turns::choose_nodes(plan, &*context.cluster, &risks));
         context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {
             self.stop_relays().await;
             context.cancel = remote.abort.clone();
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
-        let result = experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await;
+        let cancel = context.cancel.clone();
+        let admission = unless_cancelled(&cancel, self.admit(&mut context, plan, &risks)).await?;
+        let result =
+            experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared, admission).await;
         self.informer_backoff
             .note(&context.cluster.fingerprint().instance, plan, || self.recorder.experiment());
         if context.setup.is_left_in_place() {
@@ -244,6 +240,7 @@ impl Session {
             id: plan.id.clone(),
             hypothesis: plan.hypothesis.clone(),
             reasons,
+            failover_steps: plan.failover_steps(),
         });
         Execution::Skipped { why }
     }

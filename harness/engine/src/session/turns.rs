@@ -1,25 +1,20 @@
-//! Takes nodes away in turn, but never while another node has not recovered.
+//! Splits an experiment into turns, and stops them after a function that has not recovered.
 
-use recoup_clusters::Cluster;
 use recoup_model::{
     action::Capability,
-    cluster::{
-        function::ClusterFunction,
-        risk::Risk,
-        topology::{Fingerprint, Node, NodeRole},
-    },
-    faults::Target,
-    plan::{Plan, failover::workers_with_risks},
+    cluster::{function::ClusterFunction, inventory::Inventory, quorum::Voters, risk::Risk},
+    plan::Plan,
     record::event::Event,
     result::{AssertionResult, ExperimentResult, Measure, ReasonKind, Topic, Verdict},
+    schedule::turns,
 };
 
 use super::state::Session;
-use crate::{EngineError, context::ChosenNode, experiment::consent::is_spared, signals::unless_cancelled};
+use crate::{EngineError, signals::unless_cancelled};
 
 impl Session {
-    /// Returns a plan for each node of a plan with `forEach`, or for each worker with a risk, and records their IDs.
-    /// Returns any other plan, and one that the cluster cannot run, unchanged.
+    /// Returns the plans of the [schedule](recoup_model::schedule::turns), and records their IDs. Returns a plan that the
+    /// cluster cannot run unchanged.
     ///
     /// # Errors
     /// If there is no usable cluster.
@@ -29,19 +24,15 @@ impl Session {
             return Ok(vec![plan.clone()]);
         }
         let cluster = self.cluster(&plan.profile).await?;
-        let turns: Vec<Plan> = match plan.for_each() {
-            Some(role) => (1..=cluster.fingerprint().hosts_with_role(role).count())
-                .filter_map(|number| plan.turn(number))
-                .collect(),
-            None => {
-                let cancel = self.settings.cancel.clone();
-                let risks: Vec<Risk> = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
-                let risks: Vec<Risk> = testable_risks(&*cluster, &risks);
-                let is_own: bool = cluster.capabilities().contains(&Capability::Disposable);
-                [vec![plan.clone()], plan.further_workers(&cluster.fingerprint().nodes, &risks, is_own)]
-                    .concat()
-            }
-        };
+        let cancel = self.settings.cancel.clone();
+        let risks: Vec<Risk> = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
+        // If the inventory cannot be read, each turn says so.
+        let latest: Option<(Inventory, Voters)> =
+            match unless_cancelled(&cancel, self.protection(plan, &*cluster)).await? {
+                Ok(protection) => protection.map(|protection| protection.latest()),
+                Err(_) => Some(Default::default()),
+            };
+        let turns: Vec<Plan> = turns(plan, &self.situation(plan, &*cluster, &risks, latest.as_ref()));
         let ids = turns.iter().map(|turn| turn.id.clone()).collect();
         self.recorder.record(Event::TurnsPlanned { id: plan.id.clone(), turns: ids });
         Ok(turns)
@@ -88,48 +79,6 @@ fn stops_the_turns(assertion: &AssertionResult, is_own_cluster: bool) -> bool {
 
 fn takes_turns(plan: &Plan) -> bool {
     plan.turns.is_some() || plan.tests_rejoin()
-}
-
-/// The risks without the nodes that recoup does not reboot.
-fn testable_risks(cluster: &dyn Cluster, risks: &[Risk]) -> Vec<Risk> {
-    let mut testable: Vec<Risk> = risks.to_vec();
-    for risk in &mut testable {
-        risk.nodes.retain(|node| !is_spared(node, cluster, risks));
-    }
-    testable
-}
-
-/// The node of a turn. Otherwise, an experiment that tests `rejoin` prefers the nodes with the most risks.
-pub(super) fn choose_nodes(plan: &Plan, cluster: &dyn Cluster, risks: &[Risk]) -> Vec<ChosenNode> {
-    let is_spared = |node: &Node| is_spared(&node.name, cluster, risks);
-    let testable: Vec<Risk> = testable_risks(cluster, risks);
-    let cluster: &Fingerprint = cluster.fingerprint();
-    if let Some(turns) = &plan.turns {
-        let hosts: Vec<Node> = cluster.hosts();
-        let chosen = turns.number.zip(turns.node(&hosts)).map(|(number, node)| ChosenNode {
-            target: turns.target(),
-            node: node.name.clone(),
-            why: format!("node {number} of {}", cluster.hosts_with_role(turns.role).count()),
-        });
-        return Vec::from_iter(chosen);
-    }
-    let workers = workers_with_risks(&cluster.nodes, &testable);
-    let riskiest = workers.first().filter(|_| plan.tests_rejoin()).map(|(_, node)| ChosenNode {
-        target: Target::Worker,
-        node: node.name.clone(),
-        why: "the worker with the most risks".to_owned(),
-    });
-    // Installers often write the address of the first control plane node where that of the load balancer belongs.
-    let first_plane = cluster
-        .hosts_with_role(NodeRole::ControlPlane)
-        .find(|node| !is_spared(node))
-        .filter(|_| plan.is_overlap())
-        .map(|node| ChosenNode {
-            target: Target::ControlPlane,
-            node: node.name.clone(),
-            why: "the first control plane node".to_owned(),
-        });
-    riskiest.into_iter().chain(first_plane).collect()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod leases;
 pub(crate) mod local;
 pub(crate) mod objects;
 mod process;
+mod process_environment;
 mod process_log;
 pub(crate) mod shared;
 pub(crate) mod stand_ins;

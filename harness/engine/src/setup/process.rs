@@ -9,16 +9,13 @@ use std::{
 
 use jiff::Timestamp;
 use recoup_clusters::{cluster::kube, run_until_exit};
-use recoup_model::{
-    credentials::{Secrets, is_secret_name},
-    suite::LocalProcess,
-    time::Span,
-};
+use recoup_model::{suite::LocalProcess, time::Span};
 use recoup_proxy::{Proxy, ProxyError};
+use tempfile::TempDir;
 use tokio::{process::Command, sync::Notify, task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::process_log::ProcessLog;
+use super::{process_environment::inherited, process_log::ProcessLog};
 use crate::{error::ExperimentError, forwarding::start_local_proxy, sync::lock};
 
 /// The timeout for the process' first API request. `go run` may have to compile it first.
@@ -41,6 +38,8 @@ pub(crate) struct Supervised {
 
 struct Supervisor {
     settings: LocalProcess,
+    /// An empty home directory, without the credentials of clouds or clusters.
+    home: TempDir,
     proxy: Proxy,
     api: kube::Client,
     log: Mutex<ProcessLog>,
@@ -60,9 +59,11 @@ impl Supervised {
     ) -> Result<Supervised, ExperimentError> {
         let supervisor = Arc::new(Supervisor {
             settings: settings.clone(),
+            home: tempfile::tempdir()
+                .map_err(|error| ExperimentError::Setup(format!("a temporary home directory: {error}")))?,
             proxy: proxy.clone(),
             api,
-            log: Mutex::new(ProcessLog::new(secrets_of(settings))),
+            log: Mutex::new(ProcessLog::default()),
             restart: Notify::new(),
             has_connected: CancellationToken::new(),
             has_ended: CancellationToken::new(),
@@ -141,22 +142,12 @@ impl Supervisor {
             self.settings.command.split_first().ok_or(std::io::ErrorKind::InvalidInput)?;
         let mut command =
             if program.contains('/') { Command::new(dir.join(program)) } else { Command::new(program) };
-        command.args(arguments).current_dir(dir).envs(&self.settings.env);
-        // If recoup runs in a pod, the process must not use that pod's in-cluster configuration. See
-        // `InClusterConfig` in <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/config.go>.
-        command.env("KUBECONFIG", kubeconfig).env_remove("KUBERNETES_SERVICE_HOST");
+        command.args(arguments).current_dir(dir).env_clear().envs(inherited(env::vars_os()));
+        command.env("HOME", self.home.path()).envs(&self.settings.env).env("KUBECONFIG", kubeconfig);
         Ok(command)
     }
 
     fn add_line(&self, line: &str) {
         lock(&self.log).add(Timestamp::now(), line);
     }
-}
-
-/// Collects the values of the process' environment variables whose names suggest a secret.
-fn secrets_of(settings: &LocalProcess) -> Secrets {
-    let inherited = env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let variables = inherited.chain(settings.env.clone());
-    Secrets::new(variables.filter(|(name, _)| is_secret_name(name)).map(|(_, value)| value))
 }

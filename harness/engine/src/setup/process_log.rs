@@ -11,18 +11,14 @@ const MOST_LINES: usize = 20_000;
 const LONGEST_LINE: usize = 2_000;
 
 /// The last lines of a process, and its last panic.
+#[derive(Default)]
 pub(super) struct ProcessLog {
-    secrets: Secrets,
     lines: VecDeque<(Timestamp, String)>,
     /// Stored separately, because a busy process soon pushes the panic's line out of the buffer.
     last_panic: Option<(Timestamp, &'static str)>,
 }
 
 impl ProcessLog {
-    pub fn new(secrets: Secrets) -> ProcessLog {
-        ProcessLog { secrets, lines: VecDeque::new(), last_panic: None }
-    }
-
     pub fn add(&mut self, at: Timestamp, line: &str) {
         if let Some(panic) = panic_in(line) {
             self.last_panic = Some((at, panic));
@@ -32,7 +28,7 @@ impl ProcessLog {
         }
         let kept = if line.len() > LONGEST_LINE {
             // Redact before truncating, because a truncated secret would not be recognised.
-            self.secrets.hide(line).chars().take(LONGEST_LINE).collect()
+            Secrets::default().hide(line).chars().take(LONGEST_LINE).collect()
         } else {
             line.to_owned()
         };
@@ -42,7 +38,7 @@ impl ProcessLog {
     /// Returns the lines after `since`, with secrets redacted.
     pub fn since(&self, since: Timestamp) -> Vec<(Timestamp, String)> {
         let lines = self.lines.iter().filter(|(at, _)| *at >= since);
-        lines.map(|(at, line)| (*at, self.secrets.hide(line))).collect()
+        lines.map(|(at, line)| (*at, Secrets::default().hide(line))).collect()
     }
 
     pub fn panic_since(&self, since: Timestamp) -> Option<&'static str> {
@@ -57,7 +53,7 @@ mod tests {
 
     #[test]
     fn a_panic_is_known_after_its_line_is_gone() {
-        let mut log = ProcessLog::new(Secrets::default());
+        let mut log = ProcessLog::default();
         log.add(Timestamp::UNIX_EPOCH, "panic: runtime error: index out of range [1]");
         for _ in 0..MOST_LINES {
             log.add(Timestamp::MAX, "reconciling");
@@ -69,8 +65,9 @@ mod tests {
 
     #[test]
     fn a_secret_at_the_end_of_a_long_line_is_hidden_as_a_whole() {
-        let mut log = ProcessLog::new(Secrets::new(["hunter2-hunter2".to_owned()]));
-        log.add(Timestamp::UNIX_EPOCH, &format!("{}hunter2-hunter2", " ".repeat(LONGEST_LINE - 10)));
+        recoup_model::secrets::register("Hunter2-hunter2");
+        let mut log = ProcessLog::default();
+        log.add(Timestamp::UNIX_EPOCH, &format!("{}Hunter2-hunter2", " ".repeat(LONGEST_LINE - 10)));
         assert_eq!(log.since(Timestamp::MIN)[0].1.trim(), "***");
     }
 }

@@ -7,7 +7,7 @@ use recoup_model::{
     action::Process,
     await_process::ProcessChange,
     cluster::topology::NodeRole,
-    faults::{Effect, Site, Step},
+    faults::{Effect, NodeEvent, Site, Step},
     plan::ResolvedPlan,
     record::event::Event,
 };
@@ -21,7 +21,6 @@ use super::{
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    experiment::consent::{is_spared, reject_reboot},
     signals::unless_cancelled,
 };
 
@@ -70,18 +69,11 @@ async fn begin_fault(
     let fault = step.fault();
     let mut nodes = Vec::new();
     if let Some(target) = fault.on() {
-        let is_avoided =
-            |node: &str| matches!(step, Step::StopNode(_)) && is_spared(node, &*context.cluster, &plan.risks);
-        nodes = context.targets_avoiding(target, fault.count(), is_avoided).await?;
-        if let Some(why) =
-            nodes.iter().filter(|node| is_avoided(node)).find_map(|node| reject_reboot(node, &plan.risks))
-        {
-            return Err(ExperimentError::Unmet(why));
-        }
+        nodes = context.targets(target, fault.count()).await?;
         if step.has(Effect::takes_cluster) {
             nodes.extend(context.nodes(NodeRole::Worker));
         }
-        super::quorum::protect(context, plan, step, &nodes).await?;
+        context.protect(plan, number, &nodes).await?;
         let why =
             context.targeting.chosen(target).map_or_else(|| target.to_string(), |chosen| chosen.why.clone());
         context.begin_step(
@@ -106,7 +98,7 @@ async fn begin_fault(
         return procedure::run(&running, fault, phases).await;
     }
     let injected = inject(&running, fault, &nodes, announce).await;
-    if matches!(step, Step::StopNode(_)) {
+    if step.node_event() == Some(NodeEvent::PowerOff) {
         return power::verify(context, &nodes, injected.map(drop)).await.map(|()| Next::Step);
     }
     let mut affected_nodes = injected?;

@@ -11,7 +11,6 @@ mod inject;
 mod load;
 mod power;
 mod procedure;
-pub(crate) mod quorum;
 mod requests;
 mod services;
 mod shortcuts;

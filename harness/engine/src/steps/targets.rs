@@ -24,18 +24,8 @@ use crate::{
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
 
 impl Context {
-    /// Finds `count` nodes that match `target`.
+    /// Finds `count` nodes that match `target`. Uses a node that the schedule avoids only if there is no other.
     pub async fn targets(&self, target: &Target, count: u32) -> Result<Vec<String>, ExperimentError> {
-        self.targets_avoiding(target, count, |_| false).await
-    }
-
-    /// Like [`Context::targets`], but uses an avoided node only if there is no other.
-    pub async fn targets_avoiding(
-        &self,
-        target: &Target,
-        count: u32,
-        is_avoided: impl Fn(&str) -> bool,
-    ) -> Result<Vec<String>, ExperimentError> {
         let mut found = match target {
             Target::RaftLeader => self.etcd_members(true).await?,
             Target::RaftFollower => self.etcd_members(false).await?,
@@ -68,7 +58,7 @@ impl Context {
         if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.setup.canaries()) {
             found.sort_by_key(|node| *node != canaries.placement.node);
         }
-        found.sort_by_key(|node| is_avoided(node));
+        found.sort_by_key(|node| self.targeting.avoids(node));
         if let Some(chosen) = self.targeting.chosen(target) {
             // A controller is a target only if it was chosen, because it supports no fault except a power-off.
             let mut controllers = self.cluster.fingerprint().controllers.iter().map(|host| &host.name);
@@ -191,7 +181,9 @@ impl Context {
     async fn workload_zone(&self) -> Result<Vec<String>, ExperimentError> {
         let nodes = &self.cluster.fingerprint().nodes;
         let find_zone = |name: &String| nodes.iter().find(|node| node.name == *name)?.zone.clone();
-        let Some(zone) = self.workload_nodes().await?.iter().find_map(find_zone) else {
+        let mut candidates: Vec<String> = self.workload_nodes().await?;
+        candidates.sort_by_key(|node| self.targeting.avoids(node));
+        let Some(zone) = candidates.iter().find_map(find_zone) else {
             return Ok(Vec::new());
         };
         Ok(nodes

@@ -11,10 +11,12 @@ use recoup_model::{
     action::NodeAction,
     actions::{Action, ApiAction, ApiNote},
     cluster::topology::ProviderKind,
+    remedy::Remedy,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{
+    belonging::other_cluster,
     order::{IN_FLIGHT, undo_all},
     restored,
     undo_log::{self, CreatedCluster, Entry, UndoLog, Unreadable},
@@ -125,15 +127,28 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     let mut in_use = Vec::new();
     let mut checked: Vec<String> = Vec::new();
     for listed in provider.list().await? {
-        checked.push(listed.name.clone());
-        match provider.has_traces(&listed.name).await {
+        let has_traces = provider.has_traces(&listed.name).await;
+        checked.extend(has_traces.is_ok().then(|| listed.name.clone()));
+        match has_traces {
             Ok(true) => drop(clusters.insert(listed.name)),
             Ok(false) | Err(ClusterError::NoSuchCluster(_)) => {}
             Err(error) => healed.push(unknown_run(&listed.name, error)),
         }
     }
-    let undo_logs = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
-    clusters.extend(undo_logs.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
+    let mut elsewhere: Vec<(&UndoLog, String)> = Vec::new();
+    for (_, undo_log) in &found.unhealed {
+        for (_, cluster) in undo_log.open_clusters().into_iter().filter(|(kind, _)| *kind == provider.kind())
+        {
+            match other_cluster(undo_log, provider, &cluster).await {
+                Some(_) => elsewhere.push((undo_log, cluster)),
+                None => drop(clusters.insert(cluster)),
+            }
+        }
+    }
+    // Report these undos without locking the cluster that has taken their name.
+    for (undo_log, cluster) in elsewhere.iter().filter(|(_, cluster)| !clusters.contains(cluster)) {
+        healed.extend(heal_from_undo_log(undo_log, provider, cluster, false, &|_| ()).await);
+    }
     let mut unchecked = Vec::new();
     let is_existing = provider.kind().needs_context();
     for cluster in clusters {
@@ -147,19 +162,28 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
             // This lock needs the API, which may be down until the faults are undone. Without the lock, run
             // only the undos from the undo logs.
             Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
+                checked.retain(|name| *name != cluster);
                 healed.push(unknown_run(&cluster, error));
                 None
             }
             // It is not known whether another run uses the cluster.
             Err(error) => {
+                checked.retain(|name| *name != cluster);
                 healed.push(unknown_run(&cluster, error));
                 continue;
             }
         };
         let restored = restored::pending(&found.unhealed, provider, &cluster).await;
-        let done =
-            heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &[], &mut unchecked)
-                .await?;
+        let done = heal_locked(
+            &found.unhealed,
+            provider,
+            &cluster,
+            held.as_deref(),
+            false,
+            Own::Keep(&[]),
+            &mut unchecked,
+        )
+        .await?;
         // recoup's objects include the lock of a run that may be active, and the agents and stored undos that
         // the next attempt needs.
         let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
@@ -176,11 +200,32 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     Ok(Report { healed, checked, in_use, unchecked, unreadable: found.unreadable })
 }
 
+/// The undos that the caller has stored on the cluster.
+#[derive(Clone, Copy)]
+pub enum Own<'a> {
+    /// They are still needed.
+    Keep(&'a [Entry]),
+    /// They are to be run.
+    Run(&'a [Entry]),
+}
+
+impl Own<'_> {
+    fn kept(&self) -> &[Entry] {
+        match self {
+            Own::Keep(entries) => entries,
+            Own::Run(_) => &[],
+        }
+    }
+
+    fn removes(self, note: &ApiNote) -> bool {
+        matches!(self, Own::Run(entries) if entries.iter().any(|entry| entry.undo == note.undo.clone().into()))
+    }
+}
+
 /// Like [`heal`] for one cluster, called by the run that holds its lock. Returns a message for each undo and
 /// for each ignored undo log.
 ///
-/// Never deletes an `adopted` cluster, even if an earlier run planned to. Does not run the caller's `own`
-/// undos.
+/// Never deletes an `adopted` cluster, even if an earlier run planned to.
 ///
 /// # Errors
 /// If an undo fails, or an undo log that may list this cluster cannot be read. Do not use the cluster then.
@@ -190,7 +235,7 @@ pub async fn heal_cluster(
     cluster: &str,
     held: Option<&dyn ClusterLock>,
     adopted: bool,
-    own: &[Entry],
+    own: Own<'_>,
 ) -> Result<Vec<String>, EngineError> {
     let found = undo_log::find(runs)?;
     let mut sentences = Vec::new();
@@ -204,7 +249,9 @@ pub async fn heal_cluster(
     for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, own, &mut Vec::new()).await?
     {
         sentences.push(format!("left by run {}: {healed}", healed.run));
-        healed.outcome?;
+        if !matches!(healed.outcome, Err(ClusterError::OtherCluster { .. })) {
+            healed.outcome?;
+        }
     }
     Ok(sentences)
 }
@@ -216,7 +263,7 @@ async fn heal_locked(
     cluster: &str,
     held: Option<&dyn ClusterLock>,
     adopted: bool,
-    own: &[Entry],
+    own: Own<'_>,
     unchecked: &mut Vec<String>,
 ) -> Result<Vec<Healed>, EngineError> {
     let log = |message: String| tracing::info!("{message}");
@@ -238,7 +285,7 @@ async fn heal_locked(
     if provider.kind().needs_context() && held.is_none() {
         return Ok(healed);
     }
-    healed.extend(heal_from_nodes(provider, cluster, own).await);
+    healed.extend(heal_from_nodes(provider, cluster, own.kept()).await);
     // The API may need time to recover after an undo on a node. If it stays down, the next experiment checks
     // again.
     let retry_timeout = if healed.iter().any(|one| matches!(one.outcome, Ok(true))) {
@@ -249,7 +296,7 @@ async fn heal_locked(
     let noted = async {
         let api = provider.objects(cluster).await?;
         let listed = request_with_retries(&*api, &ApiAction::Notes, retry_timeout).await?;
-        Ok(heal_from_api(provider, cluster, listed.notes, own).await)
+        Ok(heal_from_api(provider, cluster, listed.notes, own, !adopted).await)
     };
     match noted.await {
         Ok(undone) => healed.extend(undone),
@@ -382,13 +429,36 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) 
 
 /// Runs the undos that are stored in a cluster's API, except the caller's `own`. The caller must hold the
 /// cluster's lock.
+///
+/// Whoever can write a Secret in recoup's namespace can forge a note. Unless the notes `are_trusted`, only those that
+/// remove recoup's own objects are applied, and the others are errors.
 pub(crate) async fn heal_from_api(
     provider: &dyn Provider,
     cluster: &str,
     mut notes: Vec<(String, Option<ApiNote>)>,
-    own: &[Entry],
+    own: Own<'_>,
+    are_trusted: bool,
 ) -> Vec<Healed> {
-    notes.retain(|(id, _)| own.iter().all(|entry| entry.deadline.as_ref() != Some(id)));
+    notes.retain(|(id, _)| own.kept().iter().all(|entry| entry.deadline.as_ref() != Some(id)));
+    let unasked = notes.iter().filter_map(|(_, note)| note.as_ref()).filter(|note| {
+        !are_trusted && note.undo.is_undo() && !note.undo.removes_only_own() && !own.removes(note)
+    });
+    let unasked: Vec<String> = unasked.map(|note| note.undo.name()).collect();
+    if !unasked.is_empty() {
+        let heal: Remedy = if provider.kind().needs_context() {
+            Remedy::HealContext(cluster.to_owned())
+        } else {
+            Remedy::Heal(None)
+        };
+        let error = ClusterError::Unusable {
+            name: cluster.to_owned(),
+            what: format!("it stores undos that no undo log on this host lists ({})", unasked.join(", ")),
+            remedy: format!(
+                "if a killed run of yours left them, run `{heal}`; otherwise, delete the namespace recoup"
+            ),
+        };
+        return vec![unknown_run(cluster, error)];
+    }
     let noted = notes.into_iter().map(|(id, note)| {
         let undo = note.filter(|note| note.undo.is_undo()).map(|note| (note.step, note.undo.into()));
         StoredUndo { id, node: String::new(), undo }

@@ -24,6 +24,7 @@
 //! a controller is stuck. On its own clusters, it removes the finalizers of an exercise's objects after 40 s. It also
 //! removes those of the samples if a local operator process was killed with the run.
 
+mod belonging;
 pub(crate) mod controllers;
 pub mod heal;
 pub(crate) mod in_flight;

@@ -18,6 +18,7 @@ use tokio::{
 };
 
 use super::{
+    belonging::other_cluster,
     controllers::prepare_removal,
     undo_log::{Entry, SETUP, UndoLog},
 };
@@ -42,9 +43,12 @@ pub(crate) async fn undo_all(
     entries: Vec<Entry>,
     in_flight: bool,
 ) -> Vec<(Entry, Result<bool, ClusterError>)> {
+    let (entries, mut finished) = match undo_log {
+        Some(undo_log) => without_other_clusters(undo_log, provider, entries).await,
+        None => (entries, Vec::new()),
+    };
     let began = Instant::now();
     let (setup, steps): (Vec<Entry>, Vec<Entry>) = entries.into_iter().partition(|entry| entry.step == SETUP);
-    let mut finished = Vec::new();
     for entries in [steps, setup] {
         restart_controllers(provider, &entries).await;
         let mut outcomes = undo_once(provider, &entries, |_| !in_flight).await;
@@ -87,6 +91,33 @@ pub(crate) async fn undo_all(
         }
     }
     finished
+}
+
+/// Separates the entries of clusters whose name now leads to another cluster, and returns those with their outcomes.
+async fn without_other_clusters(
+    undo_log: &UndoLog,
+    provider: &dyn Provider,
+    mut entries: Vec<Entry>,
+) -> (Vec<Entry>, Vec<(Entry, Result<bool, ClusterError>)>) {
+    let mut outcomes: Vec<(Entry, Result<bool, ClusterError>)> = Vec::new();
+    for name in BTreeSet::from_iter(entries.iter().map(|entry| entry.cluster.clone())) {
+        let Some(ClusterError::OtherCluster { cluster, server }) =
+            other_cluster(undo_log, provider, &name).await
+        else {
+            continue;
+        };
+        for entry in Vec::from_iter(entries.extract_if(.., |entry| entry.cluster == name)) {
+            let outcome: Result<bool, ClusterError> = if provider.kind().needs_context() {
+                Err(ClusterError::OtherCluster { cluster: cluster.clone(), server: server.clone() })
+            } else {
+                // The names of kind clusters are unique, so the entry's cluster was deleted together with its faults.
+                undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await.ok();
+                Ok(false)
+            };
+            outcomes.push((entry, outcome));
+        }
+    }
+    (entries, outcomes)
 }
 
 /// Restarts the controllers of the setups that `entries` remove. If this fails, the removals report the

@@ -20,6 +20,7 @@ use std::{
     time::Duration,
 };
 
+use recoup_clusters::ClusterIdentity;
 use recoup_model::{
     action::NodeAction,
     actions::{Action, ApiAction, ApiNote},
@@ -146,8 +147,9 @@ pub struct CreatedCluster {
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
 /// The format that this version writes. Format 1 has no format line, format 2 no undos through the API,
-/// format 3 no Helm releases and no relays, format 4 no canaries, and format 5 no copies of canaries.
-const FORMAT: u32 = 6;
+/// format 3 no Helm releases and no relays, format 4 no canaries, format 5 no copies of canaries, and format 6 no
+/// identities.
+const FORMAT: u32 = 7;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -158,6 +160,12 @@ enum Line {
     },
     #[serde(rename = "armed")]
     UndoPending(Box<Entry>),
+    /// The cluster to which the undos with this name belong.
+    Identified {
+        provider: ProviderKind,
+        cluster: String,
+        identity: ClusterIdentity,
+    },
     Done(u64),
     #[serde(rename = "making")]
     CreationBegun(CreatedCluster),
@@ -236,6 +244,7 @@ pub(crate) struct State {
     /// The relays have [`Scope::Relay`], and not that of the experiment.
     keeps_relays: bool,
     clusters: BTreeMap<String, CreatedCluster>,
+    identities: BTreeMap<(ProviderKind, String), ClusterIdentity>,
 }
 
 impl State {
@@ -245,6 +254,9 @@ impl State {
             Line::UndoPending(entry) => {
                 self.last_id = self.last_id.max(entry.id);
                 self.pending.insert(entry.id, *entry);
+            }
+            Line::Identified { provider, cluster, identity } => {
+                drop(self.identities.insert((provider, cluster), identity))
             }
             Line::Done(id) => drop(self.pending.remove(&id)),
             Line::CreationBegun(creation) => drop(self.clusters.insert(creation.cluster.clone(), creation)),
@@ -336,6 +348,29 @@ impl UndoLog {
         })
     }
 
+    /// Writes and syncs which cluster has this name. Call this before the cluster's first undo.
+    ///
+    /// # Errors
+    /// If the identity is not safely on disk.
+    pub fn identify(
+        &self,
+        provider: ProviderKind,
+        cluster: &str,
+        identity: ClusterIdentity,
+    ) -> Result<(), UndoLogError> {
+        self.append(&mut lock(&self.file), Line::Identified { provider, cluster: cluster.into(), identity })
+    }
+
+    /// The identity of the cluster to which the undos with this name belong, if the log has one.
+    pub(crate) fn identity(&self, provider: ProviderKind, cluster: &str) -> Option<ClusterIdentity> {
+        lock(&self.state).identities.get(&(provider, cluster.to_owned())).cloned()
+    }
+
+    /// The run's directory.
+    pub(crate) fn dir(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
     /// Writes and syncs an undo. Call this before making the change. The returned entry contains the id of
     /// the deadline that the caller must then set on the node.
     ///
@@ -375,7 +410,7 @@ impl UndoLog {
 
     /// The run's name, which is that of its directory.
     pub(crate) fn run(&self) -> String {
-        self.path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned()
+        self.dir().file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
     /// Marks an undo as done, and erases the object's content from the file, because a run's directory may be

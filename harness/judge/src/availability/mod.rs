@@ -192,16 +192,7 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
 /// A reason for each required function that did not work, or could not be measured, on some node before the fault,
 /// and for each function whose objects recoup could not list.
 pub(crate) fn untested_parts(timeline: &Timeline) -> Vec<Reason> {
-    let is_required = |gap: &&FunctionGap| {
-        let mut assertions = timeline.plan.assertions.iter().filter_map(Assertion::availability);
-        // `optional` allows for what recoup cannot measure, but not for a broken function that every cluster has.
-        let is_defect: bool = gap.state == GapState::Broken && !gap.function.is_discovered();
-        gap.state == GapState::Unread
-            || gap.subject.is_some()
-                && assertions
-                    .any(|settings| settings.function() == gap.function && (is_defect || !settings.optional))
-    };
-    let gaps = timeline.plan.discovery.gaps.iter().filter(is_required);
+    let gaps = timeline.plan.required_gaps();
     let reason = |gap: &FunctionGap| {
         let cause: Cause = if gap.state == GapState::Unmeasurable { Cause::Spoiled } else { Cause::Finding };
         ReasonKind::Unmeasured.of(gap.function.key()).reason(

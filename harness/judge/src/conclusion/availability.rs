@@ -72,11 +72,10 @@ impl<'r> ClusterResults<'r> {
 
     fn judge(&self, run: &RunResult, untested: &mut Vec<Untested>) -> Availability {
         let of_rows = || self.rows.iter().flat_map(|row| &row.results);
-        let area = |result: &'r ExperimentResult| result.id.split('/').next();
         let not_run = self
             .results
             .iter()
-            .filter(|result| result.faults.is_empty() && of_rows().any(|other| area(other) == area(result)));
+            .filter(|result| result.faults.is_empty() && !result.failover_steps.is_empty());
         let not_run: Vec<&ExperimentResult> = not_run.copied().collect();
         let failed = self.results.iter().filter(|result| result.verdict == Verdict::Fail);
         let confirmed = self.risks.iter().filter(|risk| risk.status == RiskStatus::Confirmed);

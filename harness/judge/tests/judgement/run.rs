@@ -35,6 +35,7 @@ fn end(id: &str, reason: &str) -> [Record; 2] {
         record(
             70.0,
             Event::ExperimentSkipped {
+                failover_steps: Vec::new(),
                 id,
                 hypothesis,
                 reasons: vec![recoup_model::result::ReasonKind::Unmet.skip(reason)],

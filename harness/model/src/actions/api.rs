@@ -292,6 +292,12 @@ impl ApiAction {
         )
     }
 
+    /// Whether the action can only delete objects that carry recoup's own labels.
+    pub fn removes_only_own(&self) -> bool {
+        use ApiAction::{Remove, RemoveCanaries, RemoveLoad, RemoveTrials};
+        matches!(self, Remove { mark: Some(_), .. } | RemoveLoad | RemoveCanaries | RemoveTrials)
+    }
+
     pub(super) fn redacted(&self) -> ApiAction {
         let mut action = self.clone();
         match &mut action {
@@ -299,7 +305,7 @@ impl ApiAction {
             | ApiAction::Create { manifest: content, .. }
             | ApiAction::Recreate { manifest: content, .. }
             | ApiAction::Patch { patch: content, .. } => *content = Value::Null,
-            ApiAction::Install { helm, .. } | ApiAction::Render { helm, .. } => helm.hide_values(),
+            ApiAction::Install { helm, .. } | ApiAction::Render { helm, .. } => helm.hide_values(|_, _| true),
             ApiAction::Restore { change, .. } => *change = Change::default(),
             _ => {}
         }

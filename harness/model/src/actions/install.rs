@@ -36,9 +36,12 @@ impl Helm {
     /// The placeholder for a `set` value in the files of a run.
     pub(crate) const HIDDEN: &str = "(hidden)";
 
-    /// Replaces the values of `set`, which may be passwords.
-    pub fn hide_values(&mut self) {
-        self.set.values_mut().for_each(|value| Helm::HIDDEN.clone_into(value));
+    /// Replaces those values of `set` for whose key and value `is_secret` holds.
+    pub fn hide_values(&mut self, is_secret: impl Fn(&str, &str) -> bool) {
+        self.set
+            .iter_mut()
+            .filter(|(key, value)| is_secret(key, value))
+            .for_each(|(_, value)| Helm::HIDDEN.clone_into(value));
     }
 }
 

@@ -28,6 +28,22 @@ impl AcceptedRisk {
     }
 }
 
+/// The rule for stopping the only pod of a workload that has a persistent volume.
+pub const ONLY_POD_WITH_VOLUME: &str = "only-pod-with-volume";
+/// The rule for stopping more pods than a PodDisruptionBudget allows.
+pub const DISRUPTION_BUDGET: &str = "disruption-budget";
+/// The rule for creating volumes, which may cost money.
+pub const PROBE_VOLUMES: &str = "probe-volumes";
+/// The rules for the risks of recoup's own actions. No inspection reports them: without an entry, recoup does not act.
+const RULES_OF_ACTIONS: [&str; 3] = [ONLY_POD_WITH_VOLUME, DISRUPTION_BUDGET, PROBE_VOLUMES];
+
+/// Unless the `entries` accept a risk, tells the user which entry would.
+pub fn missing_entry(entries: &[AcceptedRisk], rule: &str, object: &str) -> Option<String> {
+    let is_accepted: bool =
+        entries.iter().any(|entry| entry.rule == rule && matches_object(&entry.object, object));
+    (!is_accepted).then(|| format!("to accept that, add `{{rule: {rule}, object: {object:?}, reason: WHY}}` to a file for --accept-risks"))
+}
+
 /// Marks the risks that an entry accepts. Returns a description of each entry that matches no risk.
 pub fn accept(risks: &mut [Risk], entries: &[AcceptedRisk]) -> Vec<String> {
     for risk in risks.iter_mut() {
@@ -40,7 +56,8 @@ pub fn accept(risks: &mut [Risk], entries: &[AcceptedRisk]) -> Vec<String> {
         let advice = similar(object, objects).first().map(|known| format!("; did you mean {known:?}?"));
         format!("rule {rule}, object {object:?}{}", advice.unwrap_or_default())
     };
-    entries.iter().filter(|entry| !risks.iter().any(|risk| entry.matches(risk))).map(describe).collect()
+    let of_inspection = entries.iter().filter(|entry| !RULES_OF_ACTIONS.contains(&&*entry.rule));
+    of_inspection.filter(|entry| !risks.iter().any(|risk| entry.matches(risk))).map(describe).collect()
 }
 
 #[derive(Deserialize)]
@@ -54,11 +71,12 @@ struct AcceptedRisksFile {
     risks: Vec<AcceptedRisk>,
 }
 
-/// Parses a file of `kind: AcceptedRisks`. `rules` are the names of all rules.
+/// Parses a file of `kind: AcceptedRisks`. `rules` are the names of the inspection's rules.
 ///
 /// # Errors
 /// The problems of the file, with their locations.
 pub fn load(file: &str, text: &str, rules: &[&str]) -> Result<Vec<AcceptedRisk>, SuiteError> {
+    let rules: &[&str] = &[rules, &RULES_OF_ACTIONS].concat();
     let document = yaml::only_document(file, text)?;
     document.expect_kind("AcceptedRisks")?;
     let parsed: AcceptedRisksFile = document.read()?;

@@ -43,6 +43,16 @@ impl ListedMember {
         self.peer_urls.iter().any(|url| address(url) == Some(node.address))
     }
 
+    /// Says why a voting member does not count towards the quorum, and how to fix that. `None` if the member works.
+    pub fn outage(&self) -> Option<String> {
+        let state: &str = match self.reachable {
+            _ if self.name.is_empty() => "was added but never started",
+            Some(false) => "does not respond",
+            _ => return None,
+        };
+        Some(format!("{} {state}: start it, or run `etcdctl member remove {}`", self.describe(), self.id))
+    }
+
     fn describe(&self) -> String {
         let name = if self.name.is_empty() { "without a name" } else { &self.name };
         format!("member {name} ({} at {})", self.id, self.peer_urls.join(", "))

@@ -7,8 +7,8 @@ use crate::humanize;
 pub struct Voters {
     /// The node of each member that works. A member outside of the cluster has its own name.
     pub working: Vec<String>,
-    /// The number of members that are known to be down.
-    pub down: usize,
+    /// What is wrong with each member that is known to be down.
+    pub down: Vec<String>,
     /// The number of control plane nodes on which recoup sees no member. Each may have one that is down.
     pub possibly_down: usize,
     /// Whether `working` is only an assumption.
@@ -28,7 +28,7 @@ impl Voters {
     /// Returns `None` if etcd keeps its quorum without the nodes `lost`.
     pub fn without(&self, lost: &[String]) -> Option<QuorumLoss> {
         let left = self.working.iter().filter(|node| !lost.contains(node)).count();
-        let known = self.working.len() + self.down;
+        let known = self.working.len() + self.down.len();
         if left == self.working.len() || left * 2 > known + self.possibly_down {
             return None;
         }
@@ -36,9 +36,10 @@ impl Voters {
         let (verb, total) = if is_certain { ("would", known) } else { ("may", known + self.possibly_down) };
         let bound = if is_certain && self.possibly_down > 0 { "at least " } else { "" };
         let text = format!(
-            "etcd {verb} lose its quorum without {}, because {left} of {bound}{} {verb} remain",
+            "etcd {verb} lose its quorum without {}, because {left} of {bound}{} {verb} remain{}",
             humanize::list(lost),
             humanize::count(total, "member"),
+            self.down.iter().map(|member| format!("; {member}")).collect::<String>(),
         );
         Some(QuorumLoss { is_certain, text })
     }
@@ -50,7 +51,12 @@ mod tests {
 
     fn certainty(working: &str, down: usize, possibly_down: usize, lost: &str) -> Option<bool> {
         let names = |letters: &str| Vec::from_iter(letters.chars().map(String::from));
-        let voters = Voters { working: names(working), down, possibly_down, is_assumed: false };
+        let voters = Voters {
+            working: names(working),
+            down: vec![String::new(); down],
+            possibly_down,
+            is_assumed: false,
+        };
         voters.without(&names(lost)).map(|loss| loss.is_certain)
     }
 

@@ -33,6 +33,10 @@ pub struct DropFault {
     #[serde(deserialize_with = "read_zones", serialize_with = "write_zones")]
     #[schemars(with = "Option<[String; 2]>")]
     pub between: Option<Target>,
+    /// If an existing cluster lacks the zones of `between`, uses two of its own (default false). It needs three zones
+    /// with one control plane node each, of which two have workers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub any_zones: bool,
     /// Drops only packets from the first zone to the second (default both directions). TCP needs both directions, so no
     /// connection works either way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -93,6 +97,7 @@ impl Fault for DropFault {
     fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         reject_if(self.on.is_some() == self.between.is_some(), "", "needs either `on` or `between`");
         reject_if(self.one_way && self.between.is_none(), ".oneWay", "needs `between`");
+        reject_if(self.any_zones && self.between.is_none(), ".anyZones", "needs `between`");
         let limited = self.between.is_some() && (self.peers.is_some() || !self.ports.is_empty());
         reject_if(limited, ".between", "drops all packets between the zones: remove `peers` and `ports`");
         let same = zones(&self.between).is_some_and(|[one, other]| one == other);

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Peers,
+    NodeEvent, Peers,
     properties::{Disruption, KubeletReturn, OnNodes, Properties, Reach, Role, Silence, SilenceLength},
 };
 use crate::{
@@ -142,10 +142,11 @@ impl Effect {
             Effect::Requests { process: Some(process) } => {
                 Properties { disturbs_etcd: OnNodes::None, ..Properties::of_component(process) }
             }
-            Effect::NodeHangs => {
-                Properties { freezes: true, ..Properties::of_lost_node(KubeletReturn::Resume) }
-            }
-            Effect::NodeStops => Properties::of_lost_node(KubeletReturn::Boot),
+            Effect::NodeHangs => Properties {
+                freezes: true,
+                ..Properties::of_lost_node(NodeEvent::Freeze, KubeletReturn::Resume)
+            },
+            Effect::NodeStops => Properties::of_lost_node(NodeEvent::PowerOff, KubeletReturn::Boot),
             Effect::ClusterStops => Properties { takes_cluster: true, ..none },
             Effect::Unreachable { peers, ref ports } => {
                 // recoup's probes and the API's load balancer are not among the nodes.
@@ -154,6 +155,9 @@ impl Effect {
                 let servers = servers.into_iter().filter(|(_, port)| is_closed(*port));
                 Properties {
                     reach: Reach::Everything,
+                    node_event: (ports.is_empty() && peers != Some(Peers::ControlPlanes))
+                        .then_some(NodeEvent::Partition),
+                    disturbs_api: covers(ports, API_PORT) && peers != Some(Peers::ControlPlanes),
                     // The kubelet of a control plane node may reach the API at the node's own address.
                     stops_heartbeats: Workers.only_if(is_closed(API_PORT)),
                     kubelet_return: is_closed(API_PORT).then_some(KubeletReturn::Resume),
@@ -163,12 +167,16 @@ impl Effect {
                     ..none
                 }
             }
-            Effect::Partitioned => {
-                Properties { reach: Reach::Everything, takes_node: true, disturbs_etcd: ControlPlane, ..none }
-            }
+            Effect::Partitioned => Properties {
+                reach: Reach::Everything,
+                node_event: Some(NodeEvent::Partition),
+                disturbs_etcd: ControlPlane,
+                ..none
+            },
             Effect::Impaired { ref ports, delay, .. } => Properties {
                 reach: Reach::Everything,
                 disturbs_etcd: ControlPlane.only_if(covers_etcd(ports)),
+                disturbs_api: covers(ports, API_PORT),
                 delay,
                 ..none
             },
@@ -177,18 +185,20 @@ impl Effect {
             | Effect::PodsEnd
             | Effect::PodsHang
             | Effect::Cordoned
-            | Effect::Drained
             | Effect::Requests { process: None } => Properties { spares_api: true, ..none },
+            Effect::Drained => Properties { node_event: Some(NodeEvent::Drain), spares_api: true, ..none },
             Effect::UserChanges => Properties { role: Role::UserAction, spares_api: true, ..none },
             Effect::RequestLoad => Properties { role: Role::Load, needs_spare_cpu: true, ..none },
             // Every member stores the filler data, and later compacts and defragments it.
-            Effect::EtcdFull => Properties { disturbs_etcd: All, needs_spare_cpu: true, ..none },
+            Effect::EtcdFull => {
+                Properties { disturbs_etcd: All, stops_api: true, needs_spare_cpu: true, ..none }
+            }
             Effect::Declared(Declared::MembersReplaced) => {
                 Properties { reach: Reach::Component(Process::Etcd), disturbs_etcd: All, ..none }
             }
-            Effect::Untrusted
-            | Effect::LoadBalancerStops
-            | Effect::Operation
+            Effect::LoadBalancerStops => Properties { stops_api: true, ..none },
+            Effect::Untrusted => Properties { disturbs_api: true, ..none },
+            Effect::Operation
             | Effect::Objects
             | Effect::Patched
             | Effect::MemoryCapped
@@ -225,9 +235,9 @@ impl Effect {
         self.properties().freezes
     }
 
-    /// See [`Properties::takes_node`].
+    /// See [`NodeEvent::takes_node`].
     pub fn takes_node(&self) -> bool {
-        self.properties().takes_node
+        self.properties().node_event.is_some_and(NodeEvent::takes_node)
     }
 
     /// See [`Properties::takes_cluster`].
@@ -235,9 +245,9 @@ impl Effect {
         self.properties().takes_cluster
     }
 
-    /// See [`Properties::halts_node`].
+    /// See [`NodeEvent::halts_node`].
     pub fn halts_node(&self) -> bool {
-        self.properties().halts_node
+        self.properties().node_event.is_some_and(NodeEvent::halts_node)
     }
 }
 

@@ -116,7 +116,7 @@ pub fn rank(manifest: &Value) -> usize {
 }
 
 /// Reduces a manifest to its API version, kind, name and namespace.
-pub(super) fn header(manifest: &Value) -> Value {
+pub(crate) fn header(manifest: &Value) -> Value {
     let metadata =
         json!({ "name": manifest["metadata"]["name"], "namespace": manifest["metadata"]["namespace"] });
     json!({ "apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata })

@@ -41,6 +41,7 @@ mod kill_pods;
 mod limit;
 mod load;
 mod manifests;
+mod node_event;
 mod operation;
 mod patch;
 mod pause;
@@ -99,7 +100,9 @@ pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
 #[doc(hidden)]
 pub use manifests::check_manifest;
+pub(crate) use manifests::header;
 pub use manifests::{hook_events, is_automatic, is_custom, is_installed, rank};
+pub use node_event::NodeEvent;
 pub use operation::Operation;
 pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;

@@ -1,5 +1,6 @@
 //! The questions that the planner, the engine and the judge ask about an [effect](super::Effect).
 
+use super::NodeEvent;
 use crate::{action::Process, time::Span};
 
 /// The properties of one effect. The defaults describe a fault that disturbs no component in a known way.
@@ -15,10 +16,8 @@ pub struct Properties {
     pub disruption: Option<Disruption>,
     /// Whether `process`, or else the entire node, keeps stale state and acts on it after the fault.
     pub freezes: bool,
-    /// Whether the entire node becomes unreachable for other nodes.
-    pub takes_node: bool,
-    /// Whether nothing on the node runs, as opposed to a node that is only cut off.
-    pub halts_node: bool,
+    /// What happens to the target nodes as a whole.
+    pub node_event: Option<NodeEvent>,
     /// Whether the workers are targets too, so that nothing in the cluster runs.
     pub takes_cluster: bool,
     /// Whether the API servers and etcd are certainly unaffected, so that they need fewer probes.
@@ -31,6 +30,10 @@ pub struct Properties {
     pub stops_member: OnNodes,
     /// The target nodes on which the result depends on etcd's quorum.
     pub disturbs_etcd: OnNodes,
+    /// Whether the API server of a target node stops, or serves its clients badly.
+    pub disturbs_api: bool,
+    /// Whether the API fails for all clients, whichever node is the target.
+    pub stops_api: bool,
     /// The components that recoup's probes cannot reach.
     pub silences: Vec<Silence>,
     /// Whether a sound cluster needs more CPU time during the effect than in the baseline.
@@ -149,6 +152,7 @@ impl Properties {
             reach: Reach::Component(process),
             spares_api: !matches!(process, Process::Etcd | Process::KubeApiserver),
             disturbs_etcd: OnNodes::All.only_if(process == Process::Etcd),
+            disturbs_api: process == Process::KubeApiserver,
             ..Properties::default()
         }
     }
@@ -164,11 +168,11 @@ impl Properties {
     }
 
     /// An effect that keeps all components of a node from working until the undo.
-    pub(super) fn of_lost_node(kubelet_return: KubeletReturn) -> Properties {
+    pub(super) fn of_lost_node(event: NodeEvent, kubelet_return: KubeletReturn) -> Properties {
         Properties {
             reach: Reach::Everything,
-            takes_node: true,
-            halts_node: true,
+            node_event: Some(event),
+            disturbs_api: true,
             stops_heartbeats: OnNodes::All,
             kubelet_return: Some(kubelet_return),
             stops_member: OnNodes::ControlPlane,

@@ -9,7 +9,6 @@ pub mod builtin;
 pub mod check;
 mod clients;
 mod conversion;
-pub mod failover;
 mod from_application;
 pub mod from_suite;
 mod images;
@@ -17,12 +16,13 @@ mod layout;
 pub mod load_schedule;
 pub mod majority;
 mod milestones;
-pub mod node_loss;
+mod node_loss;
 pub mod predict;
 pub mod regression;
 pub mod requirements;
 mod resolved;
 pub mod room;
+mod secrets;
 mod selector;
 pub mod shard;
 mod state;
@@ -43,15 +43,12 @@ use crate::{
     action::KubeProxyMode,
     cluster::{accepted_risks::AcceptedRisk, client::Client, observation::Observation},
     defaults::{is_one, number},
-    faults::{Apply, Count, Effect, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
+    faults::{Apply, Count, Effect, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
     plan::regression::RegressionCheck,
     probes::ProbeSpecs,
     state::StateChecks,
     streams::Streams,
-    suite::{
-        Assertion, Expected, Flags, GameDay, LocalProcess, Milestone, Resumes, SetupStep, Unchanged,
-        WorkloadSpec,
-    },
+    suite::{Assertion, Expected, Flags, GameDay, Milestone, Resumes, SetupStep, Unchanged, WorkloadSpec},
     time::Span,
 };
 
@@ -124,9 +121,12 @@ pub struct Plan {
     /// Whether the user has allowed this experiment to take nodes of an existing cluster away.
     #[serde(skip)]
     pub allows_node_loss: bool,
-    /// Whether the user has allowed `failover` to take more nodes away from a cluster that recoup did not create.
+    /// Whether the user has allowed this experiment to take further workers away, or several nodes at once.
     #[serde(skip)]
     pub allows_full_failover: bool,
+    /// Whether the user has allowed this experiment to disrupt a majority of etcd or all API servers.
+    #[serde(skip)]
+    pub allows_api_outage: bool,
     /// The risks that the user has accepted. The record has the reason with each risk.
     #[serde(skip)]
     pub accepted_risks: Vec<AcceptedRisk>,
@@ -210,12 +210,6 @@ impl Plan {
                 apply.previewed.clear();
             }
         }
-    }
-
-    /// Redacts Helm values, which may be passwords, and the secrets of the local process.
-    pub fn hide_values(&mut self) {
-        self.applies_mut().filter_map(|apply| apply.helm.as_mut()).for_each(Helm::hide_values);
-        self.setup.iter_mut().filter_map(SetupStep::process_mut).for_each(LocalProcess::hide_secrets);
     }
 
     /// Whether the verdict depends on `milestone`. In a game day, this includes milestones without a budget.

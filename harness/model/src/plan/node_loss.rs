@@ -1,11 +1,11 @@
-//! Chooses how to take a node of an existing cluster away.
+//! How a plan takes nodes away, and how it does so on an existing cluster.
 
 use std::time::Duration;
 
 use super::Plan;
 use crate::{
     action::Capability,
-    faults::{Isolate, PauseFault, Step, StopNode},
+    faults::{Effect, Isolate, PauseFault, Step, StopNode, Target},
     suite::{Assertion, Since, When, Within},
     time::Span,
 };
@@ -16,12 +16,39 @@ const BOOT: Duration = Duration::from_secs(90);
 /// The budget of `failover` from power-on until a node works.
 const REJOIN: Span = Span::seconds(150);
 
-/// Whether a step removes its target nodes from the cluster for some time.
-pub fn takes_node_away(step: &Step) -> bool {
-    matches!(step, Step::StopNode(_) | Step::Pause(_) | Step::Isolate(_))
-}
-
 impl Plan {
+    /// Whether a step has a [node event](Step::node_event).
+    pub fn has_node_event(&self) -> bool {
+        self.steps.iter().any(|step| step.node_event().is_some())
+    }
+
+    /// The numbers of the steps that stop nodes, if the plan tests that those nodes rejoin.
+    pub fn failover_steps(&self) -> Vec<u32> {
+        let steps = (1..).zip(&self.steps).filter(|(_, step)| step.has(Effect::halts_node));
+        if self.tests_rejoin() { steps.map(|(number, _)| number).collect() } else { Vec::new() }
+    }
+
+    /// Whether the plan tests only the loss of any one worker, and is thus repeated for further workers with a risk.
+    pub fn follows_risks(&self) -> bool {
+        self.turns.is_none()
+            && matches!(&self.steps[..], [step] if step.on() == Some(&Target::Worker))
+            && !self.failover_steps().is_empty()
+    }
+
+    /// Whether the plan takes further nodes away before the earlier ones are back.
+    pub fn is_overlap(&self) -> bool {
+        let takes_node = |step: &Step| step.has(Effect::takes_node);
+        self.steps.iter().enumerate().filter(|(_, first)| takes_node(first)).any(|(index, first)| {
+            let same = Target::SameAs(index as u32 + 1);
+            let mut waited = Duration::ZERO;
+            self.steps[index + 1..].iter().any(|later| {
+                let is_away: bool = first.duration().is_none_or(|duration| waited < duration.0);
+                waited += later.fault().delays_next().0;
+                is_away && takes_node(later) && later.on() != first.on() && later.on() != Some(&same)
+            })
+        })
+    }
+
     /// Whether the plan tests the cluster without a node, and not only the node's return.
     pub fn tests_absence(&self) -> bool {
         self.assertions.iter().any(|assertion| matches!(assertion, Assertion::Available(_)))

@@ -13,7 +13,12 @@ use super::{
     predict::{Prediction, predict},
 };
 use crate::{
-    cluster::{configuration::Configuration, discovery::Discovery, risk::Risk, safeguard::Safeguard},
+    cluster::{
+        configuration::Configuration,
+        discovery::{Discovery, FunctionGap, GapState},
+        risk::Risk,
+        safeguard::Safeguard,
+    },
     probes::Stream,
     suite::{Assertion, Availability, Within},
     time::{Offset, Span},
@@ -73,6 +78,20 @@ impl ResolvedPlan {
     /// The plan with its predictions for these settings.
     pub fn predicted(input: Plan, settings: &Configuration) -> ResolvedPlan {
         ResolvedPlan { predictions: predict(&input, settings), ..input.into() }
+    }
+
+    /// The gaps with which the experiment cannot pass.
+    pub fn required_gaps(&self) -> impl Iterator<Item = &FunctionGap> {
+        self.discovery.gaps.iter().filter(|gap| {
+            let mut assertions = self.assertions.iter().filter_map(Assertion::availability);
+            // `optional` allows for what recoup cannot measure, but not for a broken function that every cluster has.
+            let is_defect: bool = gap.state == GapState::Broken && !gap.function.is_discovered();
+            gap.state == GapState::Unread
+                || gap.subject.is_some()
+                    && assertions.any(|settings| {
+                        settings.function() == gap.function && (is_defect || !settings.optional)
+                    })
+        })
     }
 
     /// How long to observe at most after the last undo: `observe`, or longer if a prediction or an assertion

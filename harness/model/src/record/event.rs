@@ -80,7 +80,7 @@ pub enum Event {
     Sharded { shard: Shard },
     /// What the user asked for.
     Selected { selection: Selection },
-    /// A message about the creation or adoption of a cluster, or a line that an observed command printed.
+    /// A message about the creation or adoption of a cluster.
     ClusterProgress {
         message: String,
         #[serde(default)]
@@ -106,6 +106,9 @@ pub enum Event {
         hypothesis: String,
         #[serde(alias = "reason", deserialize_with = "crate::upgrade::read_skips")]
         reasons: Vec<Reason>,
+        /// See [`ExperimentResult::failover_steps`].
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        failover_steps: Vec<u32>,
     },
     /// A health check of the cluster. It is healthy if there are no problems.
     Health { stage: Stage, problems: Vec<String> },

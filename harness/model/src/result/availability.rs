@@ -104,9 +104,7 @@ impl NodeLoss {
                 .iter()
                 .any(|assertion| assertion.topic == kind.of(ClusterFunction::Rejoin.key()))
         };
-        let mut faults = result.faults.iter().filter(|_| tests_rejoin(ReasonKind::Recovers));
-        let first =
-            faults.find(|fault| ["stopNode", "pause", "isolate", "powerCut"].contains(&&*fault.key))?;
+        let first = result.faults.iter().find(|fault| result.failover_steps.contains(&fault.step))?;
         let (r#type, rebooted) = match &result.faults[..] {
             all if all.iter().any(|fault| fault.key == "powerCut") => (LossType::PowerCut, Vec::new()),
             [_, .., last] if tests_rejoin(ReasonKind::Available) => (LossType::Overlap, last.targets.clone()),

@@ -118,6 +118,9 @@ pub struct ExperimentResult {
     /// The faults.
     #[serde(alias = "bands")]
     pub faults: Vec<FaultWindow>,
+    /// The numbers of the steps that stop nodes, if the experiment tests that those nodes rejoin.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failover_steps: Vec<u32>,
     /// The milestones.
     #[serde(alias = "intervals")]
     pub milestones: Vec<MilestoneResult>,

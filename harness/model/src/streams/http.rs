@@ -36,8 +36,8 @@ pub struct Http {
     /// The HTTP method (default `GET`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// Request headers. String values are stored in the run's record. Read secrets from the environment
-    /// instead, for example `{Authorization: {env: TOKEN}}`.
+    /// Request headers, whose values are not recorded. To keep a secret out of the file, read it from the environment,
+    /// for example `{Authorization: {env: TOKEN}}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, HeaderValue>,
     /// The body of each request.

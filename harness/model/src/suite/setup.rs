@@ -48,8 +48,8 @@ pub struct LocalProcess {
     /// The working directory, relative to this file (default: the directory of this file).
     #[serde(default = "LocalProcess::default_dir")]
     pub dir: String,
-    /// Additional environment variables, for example `{ENABLE_WEBHOOKS: "false"}`. Values are redacted in the
-    /// run's record if their names suggest a secret.
+    /// Additional environment variables, for example `{ENABLE_WEBHOOKS: "false"}`. Their values are not recorded. The
+    /// process inherits no credentials from recoup's environment.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
     /// Whether the command line allowed the process to run. A file cannot set this.

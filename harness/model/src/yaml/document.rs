@@ -11,7 +11,12 @@ use super::{
     scan::{ExpandedSize, ScanError, scan},
     text, wording,
 };
-use crate::{limits, remedy::Remedy, similar::similar};
+use crate::{
+    credentials::{HIDDEN, SHORT, Secrets, is_secret_name},
+    limits,
+    remedy::Remedy,
+    similar::similar,
+};
 
 /// The suffix that turns a bare keyword into a field with empty settings.
 const NO_SETTINGS: &str = ": {}";
@@ -163,6 +168,21 @@ impl Document<'_> {
         self.scan(&mut ExpandedSize::default())
     }
 
+    /// Reads the document with every plain scalar as a string. YAML would turn the plug `010` into a number.
+    pub(crate) fn read_as_written<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        let edits: Vec<(Range<usize>, String)> = (self.nodes.iter())
+            .filter_map(|node| match &node.shape {
+                Shape::Single(value) if self.text.get(node.bytes.clone()) == Some(value) => {
+                    Some((node.bytes.clone(), serde_json::Value::from(value.as_str()).to_string()))
+                }
+                _ => None,
+            })
+            .collect();
+        // The text as written has the right locations for errors.
+        self.read::<T>()?;
+        deserialize(&replaced(&self.text, &edits)).map_err(|error| self.explain(&error, place(&error)))
+    }
+
     /// Allows bare keywords in these lists, so that `- noLostWrites` is parsed as `- noLostWrites: {}`.
     pub(crate) fn allow_bare_words(&mut self, lists: &[&str]) -> Result<(), Problem> {
         let is_bare = |node: &&Node| {
@@ -230,7 +250,7 @@ impl Document<'_> {
         (1..).zip(self.written.lines()).find_map(|(line, source)| {
             let (column, what) = text::look_alike_in_syntax(source)?;
             let line = line + self.lines_before;
-            let source = source.to_owned();
+            let source = self.quotable(source);
             Some(Problem { line, column, source, ..Problem::of_file(self.file, format!("this is {what}")) })
         })
     }
@@ -333,8 +353,24 @@ impl Document<'_> {
         if let Some(what) = nearby.filter(is_involved).find_map(text::look_alike) {
             message += &format!("{} This line has {what}", if message.ends_with('?') { "" } else { "." });
         }
+        let is_private =
+            |key: &str| is_secret_name(key) || ["data", "stringData", "headers", "set"].contains(&key);
+        if let Some(value) =
+            self.scalar(&field).filter(|value| value.len() > SHORT && field.split('.').any(is_private))
+        {
+            message = message.replace(value, HIDDEN);
+        }
         let line = if line == 0 { 0 } else { line + self.lines_before };
-        Problem { file: self.file.to_owned(), line, column, field, message, source: source.to_owned() }
+        Problem { file: self.file.to_owned(), line, column, field, message, source: self.quotable(source) }
+    }
+
+    /// A line for an error message. It is empty if the document may have secrets, because any line may be part of one.
+    fn quotable(&self, line: &str) -> String {
+        const SIGNS: [&str; 7] =
+            ["Secret", "secret", "stringData", "PowerDriver", "headers", "command", "set:"];
+        let is_private: bool =
+            SIGNS.iter().any(|sign| self.written.contains(sign)) || Secrets::default().hide(line) != line;
+        if is_private { String::new() } else { line.to_owned() }
     }
 
     /// Converts an error of the YAML library at the location `at` into a problem.

@@ -14,11 +14,13 @@ use recoup_clusters::Cluster;
 use recoup_engine::Execution;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
+    cluster::redaction::is_plain_word,
     faults::Step,
     humanize::count,
     plan::Plan,
     record::event::Event,
     remedy::Remedy,
+    secrets,
     suite::SetupStep,
 };
 use recoup_runner::{Options, Run};
@@ -35,7 +37,7 @@ pub(super) struct ClusterEnvironment {
     pub run: Run,
     /// The directory for the Application file and the suites of findings.
     pub out: PathBuf,
-    /// Redact Helm values and secrets. Set if `out` is the run directory, which CI jobs often publish.
+    /// Redact all Helm values, and not only those that may be secret. Set if `out` is the run directory, which CI jobs often publish.
     hides_values: bool,
     /// The runner options, including the application.
     options: Options,
@@ -131,18 +133,14 @@ impl TestEnvironment for ClusterEnvironment {
         let mut steps: Vec<SetupStep> =
             self.options.app.iter().flat_map(|app| app.spec.setup.clone()).collect();
         for apply in steps.iter_mut().filter_map(SetupStep::applied_mut) {
-            if let Some(helm) = &mut apply.helm
-                && self.hides_values
-            {
-                helm.hide_values();
+            if let Some(helm) = &mut apply.helm {
+                helm.hide_values(|key, value| self.hides_values || !is_plain_setting(key, value));
             }
             apply.paths_mut().into_iter().for_each(|path| *path = relative_to(&self.out, Path::new(path)));
         }
         for process in steps.iter_mut().filter_map(SetupStep::process_mut) {
             process.dir = relative_to(&self.out, Path::new(&process.dir));
-            if self.hides_values {
-                process.hide_secrets();
-            }
+            process.hide_secrets();
         }
         steps
     }
@@ -179,6 +177,12 @@ impl TestEnvironment for ClusterEnvironment {
     fn say(&self, text: &str) {
         self.narration.say(text);
     }
+}
+
+/// Whether a Helm value is too ordinary for a secret, such as `image.tag=dev` or `image.repository=example.com/shop`.
+fn is_plain_setting(key: &str, value: &str) -> bool {
+    value.parse::<bool>().is_ok()
+        || value.split('/').all(|word| is_plain_word(key, word)) && secrets::hide(value) == value
 }
 
 /// Makes `path` relative to `folder`. The result starts with a dot, which a local chart path requires.

@@ -9,7 +9,6 @@ use recoup_clusters::existing::{self, KubeconfigOptions, ObservationOptions, Obs
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
     cluster::observation::Observation,
-    credentials::hide_in_urls,
     plan::{Plan, ResolvedPlan},
     probes::{Rate, Stream},
     record::event::Event,
@@ -119,7 +118,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     });
     let found = existing::observe(&options, &interrupted).await.map_err(EngineError::from)?;
     for missing in &found.not_testable {
-        terminal().say(&format!("NOT TESTABLE  {}", hide_in_urls(missing)));
+        terminal().say(&format!("NOT TESTABLE  {missing}"));
     }
     let mut notes = found.notes.clone();
     notes.extend(found.not_testable.iter().map(|missing| format!("not testable: {missing}")));

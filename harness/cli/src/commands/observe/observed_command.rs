@@ -1,4 +1,5 @@
-//! The command of `recoup observe -- COMMAND`. Any of its arguments may be a secret, so none is recorded.
+//! The command of `recoup observe -- COMMAND`. Its arguments and its output may contain secrets, so neither is
+//! recorded.
 
 use std::{
     collections::BTreeSet,
@@ -28,10 +29,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::{CliError, Exit};
-
-/// Maximum length of a recorded line, in characters.
-const LONGEST_LINE: usize = 500;
+use crate::{
+    exit::{CliError, Exit},
+    output::terminal::say,
+};
 
 /// How long an interrupted command may take to clean up. `recoup run` may need 35 s for in-flight actions, and 120 s to
 /// remove its objects.
@@ -81,7 +82,7 @@ pub fn check_exists(program: &OsStr) -> Result<(), CliError> {
     Err(CliError::new(Exit::Usage, format!("the command `{first}{more}` {problem}"), help))
 }
 
-/// Runs the command, and records what it prints.
+/// Runs the command, and shows what it prints.
 ///
 /// # Errors
 /// If the command fails, cannot be started, or is interrupted.
@@ -98,22 +99,16 @@ pub async fn run(
     }
     recorder.progress(format!("starting: {line}"));
     let began = Instant::now();
-    let mut last = String::new();
     let secrets = secrets_in(arguments);
     let stop = async {
         interrupted.cancelled().await;
         recorder.progress(format!("interrupted: the command has {} to exit", Span(GRACE)));
     };
-    let status = execute(program, arguments, stop, |printed| {
-        // Shortened last, so that no secret is cut in two.
-        let printed: String = secrets.hide(&printed).chars().take(LONGEST_LINE).collect();
-        recorder.progress(format!("output: {printed}"));
-        last = format!("; its last line: {printed}");
-    });
-    let status = status.await;
+    let status =
+        execute(program, arguments, stop, |printed| say(&format!("output: {}", secrets.hide(&printed))))
+            .await;
     if let Ok(status) = status {
-        recorder
-            .note(format!("`{line}` exited after {}: {status}{last}", humanize::duration(began.elapsed())));
+        recorder.note(format!("`{line}` exited after {}: {status}", humanize::duration(began.elapsed())));
     }
     let ended = match status {
         Err(error) => {
@@ -231,7 +226,7 @@ mod tests {
 
     /// The clock is paused, because the cluster is observed for [`MARGIN`] before and after the command.
     #[tokio::test(start_paused = true)]
-    async fn a_command_is_recorded_with_its_status_and_output() {
+    async fn a_command_is_recorded_with_its_status_but_without_its_output() {
         let dir = tempfile::tempdir().unwrap();
         let recorder =
             Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| ())).unwrap();
@@ -245,8 +240,7 @@ mod tests {
             _ => None,
         });
         let messages: Vec<String> = messages.collect();
-        assert_eq!(messages[1..4], ["output: one", "output: two", "output: three"]);
-        assert!(messages[4].ends_with("exit status: 3; its last line: three"), "{messages:?}");
+        assert!(messages.len() == 2 && messages[1].ends_with("exit status: 3"), "{messages:?}");
     }
 
     #[test]

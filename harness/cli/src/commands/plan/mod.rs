@@ -13,7 +13,7 @@ use recoup_clusters::{
     kubernetes::inspect_profile,
     select::{ClusterOption, provider},
 };
-use recoup_engine::{describe_flags, runtime};
+use recoup_engine::{Preview, describe_flags, runtime};
 use recoup_judge::state::RULES;
 use recoup_model::{
     action::Capability,
@@ -27,11 +27,11 @@ use recoup_model::{
     humanize::count,
     plan::{
         Plan, ResolvedPlan,
-        failover::MAX_WORKERS,
         predict::{DEFAULT_MINOR, Prediction, unpredicted},
         requirements::requirements,
     },
     remedy::Remedy,
+    schedule::preference,
     streams::StreamType,
     suite::{Milestone, Routing, Within},
 };
@@ -42,7 +42,7 @@ use super::{
     run::{Rerun, choose},
 };
 use crate::{
-    args,
+    args::{self, RunOptions},
     exit::{CliError, Exit},
     input::prediction::with_flags,
     output::{
@@ -60,8 +60,13 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
             };
             (rerun.args.options, rerun.plans)
         }
-        // Without a selection, show all experiments. A shard must split the same selection as `run`.
-        None => (run.options.clone(), choose(run, run.shard.is_some())?.0),
+        // Without a selection, show all experiments, unless the plan must match a run: of a shard, or on the user's cluster.
+        None => {
+            let RunOptions { disrupt, adopt, .. } = &run.options;
+            let (plans, note) = choose(run, run.shard.is_some() || disrupt.is_some() || adopt.is_some())?;
+            note.iter().filter(|_| run.shard.is_none()).for_each(|note| tell(note));
+            (run.options.clone(), plans)
+        }
     };
     let args = &args;
     let mut options = launch::options(args)?;
@@ -133,7 +138,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
         };
         json.push(outlook.json(&plan, inspection)?);
         blocks.push(describe_plan(&plan, &outlook, profile, &settings, source.cluster.as_deref())?);
-        runnable.extend(outlook.skipped.is_empty().then_some(plan));
+        runnable.extend(outlook.will_run().then_some(plan));
     }
     if *output == args::Format::Json {
         why_not_passed.into_iter().for_each(tell);
@@ -228,10 +233,11 @@ pub struct Source {
     cluster: Option<Arc<dyn Cluster>>,
     /// The capabilities that a run has in addition, for example through its node agents.
     assumed: Vec<Capability>,
+    preview: Arc<Preview>,
 }
 
 /// True if an argument names or describes a cluster.
-fn names_cluster(args: &args::RunOptions) -> bool {
+fn names_cluster(args: &RunOptions) -> bool {
     let args::ClusterArgs { name, image, kubernetes } = &args.creation;
     let named = [&args.adopt, &args.disrupt, name, image, kubernetes].into_iter().any(Option::is_some);
     named || args.cluster != ClusterOption::Auto
@@ -245,12 +251,18 @@ fn use_defaults(profile: &Profile) -> Source {
         profile.name,
         Remedy::PlanOfKind
     );
-    Source { assumed: Vec::new(), origin, settings: profile.configuration(minor), cluster: None }
+    Source {
+        preview: Arc::default(),
+        assumed: Vec::new(),
+        origin,
+        settings: profile.configuration(minor),
+        cluster: None,
+    }
 }
 
 /// Reads the accessible settings of the cluster of a kubeconfig context.
 async fn read_by_kubeconfig(
-    args: &args::RunOptions,
+    args: &RunOptions,
     options: &Options,
     context: &str,
     plans: &[Plan],
@@ -266,7 +278,13 @@ async fn read_by_kubeconfig(
     let (cluster, _) = provider.obtain(&requested, &|message| tell(&message)).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
     let assumed = if args.node_agent { possible_agent_capabilities(&*cluster).await } else { Vec::new() };
-    Ok(Source { assumed, origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+    Ok(Source {
+        preview: Arc::default(),
+        assumed,
+        origin,
+        settings: cluster.configuration().clone(),
+        cluster: Some(cluster),
+    })
 }
 
 /// Reads the settings of the cluster that a run with these arguments would use.
@@ -304,7 +322,13 @@ pub async fn read_cluster(
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
-    Ok(Source { assumed, origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+    Ok(Source {
+        preview: Arc::default(),
+        assumed,
+        origin,
+        settings: cluster.configuration().clone(),
+        cluster: Some(cluster),
+    })
 }
 
 fn no_such_cluster(requested: &ClusterRequest) -> CliError {
@@ -393,14 +417,7 @@ fn describe_plan(
         line("needs", needed.join(", "));
     }
     plan.untested.iter().for_each(|what| line("not tested", what.clone()));
-    let outcome: &str = if outlook.will_fail {
-        "its fault would be skipped, and the experiment would fail"
-    } else {
-        "it would be skipped"
-    };
-    for lack in &outlook.skipped {
-        line("SKIPPED", format!("{outcome}: {lack}"));
-    }
+    outlook.rows().into_iter().for_each(|(head, body)| line(head, body));
     let tolerations =
         plan.workload.toleration_seconds.map(|s| format!(", evicted after {s} s")).unwrap_or_default();
     let routing = match plan.workload.routing {
@@ -435,20 +452,17 @@ fn describe_plan(
         line("baseline", format!("{} of probing before the first fault", plan.baseline));
     }
     for (number, step) in (1..).zip(&plan.steps) {
-        let described = match plan.turns.as_ref().filter(|turns| step.on() == Some(&turns.target())) {
-            Some(turns) => step.fault().describe(&turns.to_string()),
-            None if plan.follows_risks() => step.fault().describe(&format!(
-                "the worker with the most risks, or else any worker (with --full-failover or on recoup's own cluster, up \
-                 to {MAX_WORKERS} workers with risks in turn)"
-            )),
-            None if plan.is_overlap() && step.on() == Some(&Target::ControlPlane) => {
-                step.fault().describe("the first control plane node")
-            }
-            None if plan.tests_rejoin() && step.on() == Some(&Target::Worker) => {
-                step.fault().describe("the worker with the most risks, or else any worker")
-            }
-            None => describe::step(step),
+        let target: Option<&Target> = step.on();
+        let nodes: Option<String> = match plan.turns.as_ref().filter(|turns| target == Some(&turns.target()))
+        {
+            Some(turns) => Some(turns.to_string()),
+            None => target
+                .and_then(|target| outlook.slots.first()?.node_of(target))
+                .map(|chosen| format!("{} ({})", chosen.node, chosen.why))
+                .or_else(|| Some(preference(plan, step)?.to_owned())),
         };
+        let described: String =
+            nodes.map_or_else(|| describe::step(step), |nodes| step.fault().describe(&nodes));
         line(&format!("step {number}"), described);
     }
     if plan.until_reached {

@@ -9,11 +9,12 @@ use anyhow::Result;
 use recoup_engine::{EngineError, Listener, signals::Signals};
 use recoup_model::{
     cluster::topology::Fingerprint,
-    credentials::hide_in_urls,
     humanize::count,
     plan::{Plan, selects},
     record::event::Event,
     result::{RunResult, Selection},
+    schedule::is_gentle,
+    secrets,
 };
 use recoup_runner::{Prepared, Run, Runner};
 
@@ -53,7 +54,7 @@ pub fn run(args: &args::Run) -> Result<Exit> {
     Ok(Exit::of_verdict(results.verdict))
 }
 
-/// What the arguments ask for. `None` for `--disrupt` without a selection, which asks for whatever can run.
+/// What the arguments ask for. `None` for `--disrupt` without a selection, which asks for whichever gentle experiments can run.
 fn selection(args: &args::Run, plans: &[Plan]) -> Option<Selection> {
     let args::Selection { suites, smoke } = &args.selection;
     if suites.is_empty() {
@@ -122,10 +123,8 @@ fn listener(earlier: Vec<Fingerprint>) -> Listener {
 pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<String>)> {
     let args::Selection { suites, smoke } = &args.selection;
     let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
-    for plan in &mut plans {
-        plan.is_named = is_named(suites, &plan.id);
-        plan.allows_full_failover = plan.is_overlap() && suites.contains(&plan.id);
-    }
+    let named: Vec<bool> = plans.iter().map(|plan| is_named(suites, plan, &plans)).collect();
+    plans.iter_mut().zip(named).for_each(|(plan, is_named)| plan.is_named = is_named);
     let narrows = narrows && suites.is_empty();
     if narrows && args.options.upgrade_to.is_none() {
         plans.retain(|plan| !plan.lacks_release());
@@ -134,8 +133,15 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
         plan.probes.mesh.enabled = Some(true);
     }
     let mut quick_set = None;
-    // The quick set needs access to the nodes, which --disrupt alone does not give.
-    if narrows && !args.all && !smoke && args.options.disrupt.is_none() {
+    let is_default: bool = narrows && !args.all && !smoke;
+    if is_default && args.options.disrupt.is_some() {
+        plans.retain(is_gentle);
+        quick_set = Some(format!(
+            "without a selection, --disrupt runs only the {} that disrupt nothing but recoup's own pods; to test more, name \
+             experiments such as `failover`, or add --all",
+            count(plans.len(), "experiment")
+        ));
+    } else if is_default {
         let predicted: Vec<_> = plans.iter().map(predict_from_defaults).collect::<Result<_>>()?;
         let quick: Vec<_> = predicted.iter().filter(|plan| plan.smoke).cloned().collect();
         plans.retain(|plan| plan.smoke);
@@ -158,14 +164,16 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
 }
 
 /// Whether the arguments ask for this experiment in particular: by its name, or by its suite file. A directory or an
-/// area such as `node` does not count, except for `failover`, all of whose experiments take nodes away.
-fn is_named(arguments: &[String], id: &str) -> bool {
+/// area such as `node` does not count, unless all of its experiments test the loss and return of nodes, as in `failover`.
+fn is_named(arguments: &[String], Plan { id, .. }: &Plan, all: &[Plan]) -> bool {
     let prefixes: Vec<&str> =
         arguments.iter().filter(|name| selects(name, id)).map(|name| name.trim_end_matches('/')).collect();
     if prefixes.is_empty() {
         return !arguments.is_empty() && !arguments.iter().any(|path| PathBuf::from(path).is_dir());
     }
-    prefixes.iter().any(|name| name.contains('/') || *name == "failover")
+    let tests_failover =
+        |area: &str| all.iter().all(|plan| !selects(area, &plan.id) || !plan.failover_steps().is_empty());
+    prefixes.iter().any(|name| name.contains('/') || tests_failover(name))
 }
 
 /// Runs experiments and shows their results. Returns the run directory and the results. `on_start` is
@@ -193,10 +201,10 @@ pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Re
     let cause =
         ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));
     if let Some(cause) = cause {
-        terminal().say(&hide_in_urls(&explain(cause)));
+        terminal().say(&explain(cause));
     }
     // Redact the error in the same way as the record, so that the two texts match.
-    let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
+    let cause = cause.map(|cause| secrets::hide(&cause.to_string()).to_string());
     let mut finished = run.finish().await;
     terminal().finish();
     say_reports(finished.written.as_deref().unwrap_or_default());

@@ -268,7 +268,15 @@ impl Watch<'_> {
         for cluster in clusters {
             let healing = async {
                 let lock = heal::lock(provider, &cluster, &Holder::this_process(Role::Heal, runs)).await?;
-                heal::heal_cluster(runs, provider, &cluster, lock.as_deref(), self.settings.adopt, &[]).await
+                heal::heal_cluster(
+                    runs,
+                    provider,
+                    &cluster,
+                    lock.as_deref(),
+                    self.settings.adopt,
+                    heal::Own::Run(&self.application()),
+                )
+                .await
             };
             match healing.await {
                 Ok(done) => done.iter().for_each(|line| say(line)),
@@ -295,8 +303,15 @@ impl Watch<'_> {
                 };
                 if has_app && !self.args.options.keep_failed {
                     say(&format!("cluster {cluster}: removing the application's setup"));
-                    if let Err(error) =
-                        heal::heal_cluster(runs, provider, cluster, Some(&*lock), true, &[]).await
+                    if let Err(error) = heal::heal_cluster(
+                        runs,
+                        provider,
+                        cluster,
+                        Some(&*lock),
+                        true,
+                        heal::Own::Run(&self.application()),
+                    )
+                    .await
                     {
                         say(&error.to_string());
                         return Ok(false);
@@ -320,5 +335,10 @@ impl Watch<'_> {
             is_healed = removing => is_healed,
             () = self.signals.next() => Ok(undo_log::find(&self.settings.runs)?.unhealed.is_empty()),
         }
+    }
+
+    /// The undos that remove the application which the rounds share.
+    fn application(&self) -> Vec<undo_log::Entry> {
+        self.settings.shared.iter().flat_map(SharedSetup::entries).collect()
     }
 }

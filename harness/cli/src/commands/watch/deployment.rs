@@ -109,6 +109,7 @@ fn arguments(args: &Args) -> Vec<String> {
         ("--node-agent", options.node_agent),
         ("--allow-node-loss", options.allow_node_loss),
         ("--allow-no-workers", options.allow_no_workers),
+        ("--allow-api-outage", options.allow_api_outage),
         ("--full-failover", options.full_failover),
         ("--allow-programs", options.allow_programs),
     ];

@@ -7,7 +7,6 @@ use std::{
 
 use jiff::Timestamp;
 use recoup_model::{
-    credentials::hide_in_urls,
     objective::{Objective, ObjectiveStatus, RoundOutcome, breaks_invariant},
     plan::Plan,
     result::{ExperimentResult, Verdict},
@@ -21,7 +20,7 @@ const REMEMBERED: usize = 100;
 
 /// Prints a line with the time.
 pub fn say(text: &str) {
-    terminal().say(&format!("{}  {}", Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ"), hide_in_urls(text)));
+    terminal().say(&format!("{}  {text}", Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ")));
 }
 
 /// Whether the watch is suspended. Clones share the same status.

@@ -10,7 +10,7 @@ use std::{
 
 use futures::future::join_all;
 use recoup_clusters::{ClusterError, Holder, Provider, ownership::Role};
-use recoup_model::{cluster::topology::ProviderKind, time::Span};
+use recoup_model::{cluster::topology::ProviderKind, secrets, time::Span};
 use tokio::{
     signal::unix::{SignalKind, signal},
     time::{Instant, sleep, timeout},
@@ -18,6 +18,7 @@ use tokio::{
 
 use super::{END, WATCHING};
 use crate::undo::{
+    belonging::other_cluster,
     heal::{heal_from_undo_log, lock},
     undo_log::{UndoLog, UndoLogError},
 };
@@ -44,6 +45,7 @@ pub async fn watch(
 ) -> Result<usize, UndoLogError> {
     ignore_signals();
     let log = |message: &str| {
+        let message = secrets::hide(message);
         let line = format!("{} {message}\n", jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.3fZ"));
         // A failure to write the log must not stop the reaper.
         let file = OpenOptions::new().create(true).append(true).open(dir.join(LOG));
@@ -113,6 +115,13 @@ async fn reap_cluster(
     holder: &Holder,
     tell: &(dyn Fn(String) + Send + Sync),
 ) -> usize {
+    // Even the lock would change the other cluster.
+    if let Some(error) =
+        other_cluster(undo_log, provider, cluster).await.filter(|_| provider.kind().needs_context())
+    {
+        tell(format!("the undo log is not applied, because {error}"));
+        return 1;
+    }
     let _lock = match timeout(LOCK_LIMIT, lock(provider, cluster, holder)).await {
         Ok(Ok(lock)) => lock,
         // A run that has started since heals the cluster itself.

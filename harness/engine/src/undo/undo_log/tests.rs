@@ -90,7 +90,7 @@ fn the_format_line_is_written_once_and_is_optional_when_reading() {
     register_undo(&UndoLog::open(dir.path()).unwrap(), "a");
     register_undo(&UndoLog::open(dir.path()).unwrap(), "b");
     let text = std::fs::read_to_string(dir.path().join(FILE)).unwrap();
-    assert!(text.starts_with("{\"format\":{\"version\":6,"), "{text}");
+    assert!(text.starts_with("{\"format\":{\"version\":7,"), "{text}");
     assert_eq!(text.matches("format").count(), 1, "{text}");
     let old = text.lines().skip(1).collect::<Vec<_>>().join("\n") + "\n";
     std::fs::write(dir.path().join(FILE), old).unwrap();

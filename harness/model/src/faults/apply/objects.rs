@@ -27,7 +27,7 @@ pub struct Apply {
     /// `.yml` and `.json` files, but no subdirectories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// Inline manifests. They are stored in the run's record, so put Secrets in `files` instead.
+    /// Inline manifests. The run's record has only their kinds and names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<Value>,
     /// A directory to render with `kubectl kustomize`, for example `config/default`. Requires

@@ -1,0 +1,42 @@
+//! Tells the engine when a fault has cost the cluster its API, so that the fault need not last any longer.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::{
+        function::ClusterFunction,
+        observation::{Endpoint, Observation},
+    },
+    result::Verdict,
+    suite::Assertion,
+    time::Offset,
+};
+
+use crate::{LiveJudge, analysis::attempt::Attempt, assertion};
+
+/// The budget of a plan that has none for the API. It equals that of `failover`.
+const DEFAULT_BUDGET: Duration = Duration::from_secs(75);
+/// The API counts as down if no request through the load balancer has succeeded for this long.
+const SILENCE: Duration = Duration::from_secs(10);
+
+impl LiveJudge {
+    /// Whether the API is still down although its budget has elapsed.
+    pub fn has_lost_api(&self, now: Offset) -> bool {
+        let timeline = &self.timeline;
+        let Some(fault) = timeline.fault() else { return false };
+        let is_about_api = |assertion: &&Assertion| matches!(assertion, Assertion::Available(settings) if settings.function() == ClusterFunction::Api);
+        // Without a quorum, an API server still serves some reads from its cache.
+        let writes = timeline.series.iter().filter(|series| {
+            matches!(series.stream.observation, Observation::ApiWrite { via: Endpoint::Lb, .. })
+        });
+        let last_success = |attempts: &[Attempt]| {
+            attempts.iter().rfind(|attempt| attempt.response().is_some()).map(|attempt| attempt.done)
+        };
+        let last: Option<Offset> = writes.filter_map(|series| last_success(&series.attempts)).max();
+        last.is_some_and(|last| now.since(last) > SILENCE)
+            && match timeline.plan.assertions.iter().find(is_about_api) {
+                Some(budget) => assertion::check(timeline, budget).0.verdict == Verdict::Fail,
+                None => now.since(fault.at) > DEFAULT_BUDGET,
+            }
+    }
+}

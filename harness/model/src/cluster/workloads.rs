@@ -1,0 +1,83 @@
+//! The workloads of a cluster, whatever their namespace. The guards, the inspection and the streams share these types.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Workloads by their names, for example `Deployment kube-system/coredns` or `Pod shop/db`.
+pub type Workloads = BTreeMap<String, Workload>;
+
+/// The pods of one controller, or one pod without a controller.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Workload {
+    /// The namespace.
+    pub namespace: String,
+    /// What creates the pods.
+    pub owner: Owner,
+    /// The number of pods that the owner asks for, if recoup has read the owner.
+    pub desired: Option<usize>,
+    /// Whether the pods may exit for good, as those of a Job do.
+    pub completes: bool,
+    /// Whether it belongs to the system: it is in `kube-system`, or has one of the system's PriorityClasses.
+    pub is_add_on: bool,
+    /// Whether it seems to provision volumes.
+    pub is_provisioner: bool,
+    /// The pods that have a node, and have neither terminated nor are being deleted.
+    pub pods: Vec<Replica>,
+    /// The names of the PVCs that the pods use.
+    pub pvcs: BTreeSet<String>,
+}
+
+/// What creates the pods of a workload.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Owner {
+    /// A Deployment, a StatefulSet, a Job or a custom resource.
+    #[default]
+    Controller,
+    /// A DaemonSet.
+    DaemonSet,
+    /// The kubelet, from a static pod's manifest.
+    Kubelet,
+    /// Nothing: the pod is not replaced.
+    Nobody,
+}
+
+/// A pod of a workload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replica {
+    /// The pod's name.
+    pub name: String,
+    /// The pod's node.
+    pub node: String,
+    /// Whether the pod is ready.
+    pub is_ready: bool,
+}
+
+/// A PodDisruptionBudget.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DisruptionBudget {
+    /// How many of its pods may be disrupted now.
+    pub allowed: usize,
+    /// The node of each ready pod that it selects.
+    pub nodes: Vec<String>,
+}
+
+impl Workload {
+    /// The node of each ready pod.
+    pub fn ready(&self) -> impl Iterator<Item = &String> {
+        self.pods.iter().filter(|pod| pod.is_ready).map(|pod| &pod.node)
+    }
+
+    /// The nodes that have a ready pod.
+    pub fn ready_nodes(&self) -> BTreeSet<&String> {
+        self.ready().collect()
+    }
+
+    /// Whether each pod serves its own node, and disappears with it.
+    pub fn is_per_node(&self) -> bool {
+        matches!(self.owner, Owner::DaemonSet | Owner::Kubelet)
+    }
+
+    /// Whether a controller keeps the pods running.
+    pub fn is_maintained(&self) -> bool {
+        !self.completes && matches!(self.owner, Owner::Controller | Owner::DaemonSet)
+    }
+}

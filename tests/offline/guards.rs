@@ -1,0 +1,139 @@
+//! A run takes away the nodes that the preview shows, and only while the cluster is as it was at the start.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
+
+use async_trait::async_trait;
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use recoup_clusters::{Cluster, ClusterError, Nodes};
+use recoup_engine::Preview;
+use recoup_model::{
+    action::{ActionReport, NodeAction},
+    cluster::{
+        inventory::Inventory,
+        workloads::{DisruptionBudget, Replica, Workload},
+    },
+    plan::{Plan, from_suite},
+    result::{ExperimentResult, Verdict},
+};
+use recoup_tests::{
+    faulty::{FaultyProvider, Interceptor},
+    offline::{TestEnvironment, thoroughness},
+};
+
+/// A cluster with the user's workloads. It notes the nodes that are frozen.
+#[derive(Default)]
+struct Shop {
+    inventory: Mutex<Inventory>,
+    frozen: Mutex<Vec<String>>,
+    /// Whether the pods of a frozen node never become ready again.
+    is_fragile: bool,
+}
+
+#[async_trait]
+impl Interceptor for Shop {
+    async fn inventory(&self, _: &Arc<dyn Cluster>) -> Result<Inventory, ClusterError> {
+        Ok(self.inventory.lock().unwrap().clone())
+    }
+
+    async fn act(
+        &self,
+        nodes: &Arc<dyn Nodes>,
+        node: &str,
+        action: &NodeAction,
+    ) -> Result<ActionReport, ClusterError> {
+        if matches!(action, NodeAction::Pause) {
+            self.frozen.lock().unwrap().push(node.to_owned());
+            let mut inventory = self.inventory.lock().unwrap();
+            let pods = inventory.workloads.values_mut().flat_map(|workload| &mut workload.pods);
+            pods.filter(|pod| self.is_fragile && pod.node == node).for_each(|pod| pod.is_ready = false);
+        }
+        nodes.act(node, action).await
+    }
+}
+
+fn freeze(profile: &str, role: &str, each: bool) -> Plan {
+    let turns = if each { format!("forEach: {role},") } else { String::new() };
+    let text = format!(
+        "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: mine/freeze}}\nspec:\n  hypothesis: The API works.\n  \
+         profile: {profile}\n  baseline: 3s\n  observe: 20s\n  assertions: [{{gap: {{of: api/read/lb/reused, max: 15s}}}}]\n  \
+         variants: [{{name: default, {turns} steps: [{{pauseNode: {{on: {role}, for: 2s}}}}]}}]\n"
+    );
+    from_suite::load("freeze.yaml", &text).unwrap().remove(0)
+}
+
+fn database(nodes: &[String]) -> Workload {
+    let pods = nodes.iter().map(|node| Replica { name: "db".into(), node: node.clone(), is_ready: true });
+    Workload { pods: pods.collect(), pvcs: ["data".into()].into(), ..Workload::default() }
+}
+
+/// Returns the nodes of the preview, and the results of the run.
+async fn preview_and_run(
+    shop: &Arc<Shop>,
+    plan: &Plan,
+    seed: u64,
+    fill: impl FnOnce(&[String], &mut Inventory),
+) -> (Vec<String>, Vec<ExperimentResult>) {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), shop.clone()));
+    let mut session = environment.session(std::slice::from_ref(plan), seed, |_| {}).unwrap();
+    let cluster = session.cluster(&plan.profile).await.unwrap();
+    let names = Vec::from_iter(cluster.fingerprint().nodes.iter().map(|node| node.name.clone()));
+    fill(&names, &mut shop.inventory.lock().unwrap());
+    let slots = Preview::default().schedule(plan, &*cluster, cluster.capabilities(), &[]).await.unwrap();
+    let planned =
+        slots.into_iter().filter(|slot| slot.rejections.is_empty()).map(|slot| slot.chosen[0].node.clone());
+    let mut results = Vec::new();
+    for turn in session.turns(plan).await.unwrap() {
+        results.push(session.experiment(&turn).await.unwrap());
+    }
+    (planned.collect(), results)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_preview_equals_the_run() {
+    let mut sizes = BTreeSet::new();
+    for seed in 0..u64::from(40 * thoroughness()) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let shapes = [("ha", "worker"), ("ha", "controlPlane"), ("small", "worker")];
+        let (profile, role) = *shapes.choose(&mut random).unwrap();
+        let plan = freeze(profile, role, random.random());
+        let shop = Arc::new(Shop::default());
+        let fill = |names: &[String], inventory: &mut Inventory| {
+            let mut some =
+                |chance: f64| Vec::from_iter(names.iter().filter(|_| random.random_bool(chance)).cloned());
+            inventory.own_hosts.extend(some(0.15));
+            inventory.nodes.extend(some(0.03).into_iter().map(|node| (node, false)));
+            inventory.workloads.insert("StatefulSet shop/db".into(), database(&some(0.3)));
+            inventory.budgets.insert(
+                "PodDisruptionBudget shop/web".into(),
+                DisruptionBudget { allowed: 0, nodes: some(0.2) },
+            );
+        };
+        let (planned, results) = preview_and_run(&shop, &plan, seed, fill).await;
+        let reasons = Vec::from_iter(results.iter().map(ExperimentResult::reason_texts));
+        assert_eq!(planned, *shop.frozen.lock().unwrap(), "seed {seed}: {reasons:?}");
+        sizes.insert(planned.len());
+    }
+    assert!(sizes.len() >= 3, "{sizes:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_run_stops_at_a_replica_that_does_not_come_back() {
+    let shop = Arc::new(Shop { is_fragile: true, ..Shop::default() });
+    let fill = |names: &[String], inventory: &mut Inventory| {
+        inventory.workloads.insert("StatefulSet shop/db".into(), database(names));
+    };
+    let (planned, results) = preview_and_run(&shop, &freeze("ha", "controlPlane", true), 1, fill).await;
+    assert_eq!(planned.len(), 3);
+    assert_eq!(*shop.frozen.lock().unwrap(), planned[..1]);
+    for result in &results[1..] {
+        let reasons = result.reason_texts().join("; ");
+        assert!(
+            result.verdict != Verdict::Pass && reasons.contains("StatefulSet shop/db has 4 of 5 ready pods"),
+            "{reasons}"
+        );
+    }
+}
