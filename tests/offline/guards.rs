@@ -59,7 +59,7 @@ fn freeze(profile: &str, role: &str, each: bool) -> Plan {
     let text = format!(
         "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: mine/freeze}}\nspec:\n  hypothesis: The API works.\n  \
          profile: {profile}\n  baseline: 3s\n  observe: 20s\n  assertions: [{{gap: {{of: api/read/lb/reused, max: 15s}}}}]\n  \
-         variants: [{{name: default, {turns} steps: [{{pauseNode: {{on: {role}, for: 2s}}}}]}}]\n"
+         variants: [{{name: default, {turns} steps: [{{pause: {{on: {role}, for: 2s}}}}]}}]\n"
     );
     from_suite::load("freeze.yaml", &text).unwrap().remove(0)
 }

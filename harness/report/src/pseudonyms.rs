@@ -22,6 +22,8 @@ const DOMAIN_KINDS: [&str; 2] = ["Webhook", "APIService"];
 /// Collects the private names of a record. Every line must be [read](NameCollector::read) first.
 pub struct NameCollector {
     vocabulary: BTreeSet<String>,
+    /// The IDs by which the acceptance file selects experiments.
+    experiments: BTreeSet<String>,
     /// The hosts in the cluster's order, each with its role.
     hosts: Vec<(String, String)>,
     clusters: BTreeSet<String>,
@@ -53,6 +55,7 @@ impl NameCollector {
     pub fn new(published: &str) -> NameCollector {
         let mut collector = NameCollector {
             vocabulary: BTreeSet::new(),
+            experiments: BTreeSet::new(),
             hosts: Vec::new(),
             clusters: BTreeSet::new(),
             objects: BTreeMap::new(),
@@ -86,11 +89,10 @@ impl NameCollector {
                 if let Some(namespace) = text("namespace").filter(|namespace| !namespace.is_empty()) {
                     self.add(namespace, text("name").unwrap_or_default());
                 }
-                // The acceptance file selects experiments by their IDs.
-                text("id")
-                    .filter(|_| fields.contains_key("hypothesis"))
-                    .into_iter()
-                    .for_each(|id| self.add_words(id));
+                let listed = fields.get("experiments").and_then(Value::as_array).into_iter().flatten();
+                self.experiments.extend(
+                    listed.filter_map(Value::as_str).filter(|id| id.contains('/')).map(str::to_owned),
+                );
                 for (key, field) in fields {
                     self.vocabulary.extend(
                         (!key.contains(['-', '.', '/'])
@@ -189,6 +191,7 @@ impl NameCollector {
         }
         all.extend(aliases.into_iter().map(|(name, alias)| (name.to_owned(), alias)));
         all.retain(|(name, _)| !self.vocabulary.contains(name) && name.contains(char::is_alphabetic));
+        all.extend(self.experiments.iter().map(|id| (id.clone(), id.clone())));
         all.sort_by_key(|(name, _)| Reverse(name.len()));
         let mut by_word: BTreeMap<String, Vec<(String, String)>> = BTreeMap::new();
         for (name, pseudonym) in all {
@@ -276,4 +279,40 @@ impl Pseudonyms {
 /// Puts `value` at `pointer`, and returns what was there.
 fn exchange(line: &mut Value, pointer: &str, value: &Value) -> Value {
     line.pointer_mut(pointer).map(|slot| mem::replace(slot, value.clone())).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pseudonyms(lines: &[Value]) -> Pseudonyms {
+        let mut names = NameCollector::new("");
+        lines.iter().for_each(|line| names.read(line));
+        names.finish()
+    }
+
+    #[test]
+    fn names_are_replaced_in_sentences_and_keys_but_not_in_the_ids_of_experiments() {
+        let lines = [
+            json!({"experiments": ["mine/stop-zeus"], "nodes": [{"name": "zeus.acme.example", "role": "worker", "address": "10.0.0.1"}]}),
+            json!({"health/zeus": "mine/stop-zeus/1: Pod acme/payroll-0 of StatefulSet acme/payroll on zeus, and Pod kube-system/coredns-1"}),
+        ];
+        let replaced = pseudonyms(&lines).apply(&lines[1]);
+        let expected = "mine/stop-zeus/1: Pod namespace-1/object-1-0 of StatefulSet namespace-1/object-1 on worker-1, and Pod kube-system/coredns-1";
+        assert_eq!(replaced, json!({"health/worker-1": expected}));
+    }
+
+    #[test]
+    fn a_name_that_is_also_a_value_of_the_format_leaves_the_record_readable() {
+        let line = json!({"at": 0, "event": "phaseStarted", "phase": "cleanup"});
+        let names =
+            Pseudonyms { by_word: [("cleanup".into(), vec![("cleanup".into(), "object-1".into())])].into() };
+        assert_eq!(names.apply(&line), line);
+        assert_eq!(
+            names.apply(&json!({"at": 0, "event": "note", "message": "cleanup"}))["message"],
+            "object-1"
+        );
+    }
 }

@@ -77,7 +77,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
-    let (run, _) = run_plans(&runner, &plans, progress::listener(), |run| {
+    let (run, mut original) = run_plans(&runner, &plans, progress::listener(), |run| {
         run.recorder().record(Event::Selected { selection: selection(&file) });
     })?;
     let drivers = runner.options().consent.drivers.allowed();
@@ -88,10 +88,23 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     copy_record(&from, &to, redactor, &text, args.keep_logs)
         .with_context(|| format!("{} to {}", from.display(), to.display()))?;
     let results = write_bundle(&file, &text, &args.out)?;
+    ask(&file, &mut original);
+    let verdicts =
+        |run: &RunResult| (run.verdict, Vec::from_iter(run.experiments.iter().map(|result| result.verdict)));
+    if verdicts(&results) != verdicts(&original) {
+        let message: String =
+            format!("the redaction has changed a verdict, so do not use {}", args.out.display());
+        return Err(CliError::new(
+            Exit::Inconclusive,
+            message,
+            "run the command again with --keep-names, and report this bug",
+        )
+        .into());
+    }
     print(&format!(
         "acceptance report: {}\n\n{}",
         args.out.join("README.md").display(),
-        answers_terminal(&results)
+        answers_terminal(&original)
     ))?;
     Ok(Exit::of_verdict(results.verdict))
 }

@@ -1,12 +1,6 @@
 //! With default options, recoup does no harm to a cluster that it did not create.
 
-use std::{
-    fs,
-    path::Path,
-    process::{Command, Stdio},
-    thread,
-    time::Duration,
-};
+use std::{fs, path::Path, process::Command, thread, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde_json::{Value, json};
@@ -32,7 +26,7 @@ esac"#;
 pub fn suite(name: &str, step: &str) -> String {
     format!(
         "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: mine/{name}}}\nspec:\n  hypothesis: The API works.\n  \
-         profile: ha\n  baseline: 2s\n  observe: 3s\n  assertions: [{{gap: {{of: api/read/lb/reused, max: 30s}}}}]\n  \
+         profile: ha\n  baseline: 3s\n  observe: 3s\n  assertions: [{{gap: {{of: api/read/lb/reused, max: 30s}}}}]\n  \
          variants: [{{name: default, steps: [{step}]}}]\n"
     )
 }
@@ -139,9 +133,15 @@ fn without_names_only_gentle_experiments_are_planned() {
         Vec::from_iter(planned.map(|plan| plan["id"].as_str().unwrap().to_owned()))
     };
     let gentle = running("--node-agent --driver power --allow-node-loss");
-    assert!(
-        !gentle.is_empty() && gentle.iter().all(|id| id.starts_with("workload/") || id.starts_with("smoke")),
-        "{gentle:?}"
+    assert_eq!(
+        gentle,
+        [
+            "workload/kill/one",
+            "workload/kill/half",
+            "slo/pod-start",
+            "slo/pod-heal",
+            "kube-proxy/balance/even"
+        ]
     );
     assert!(running("--all --node-agent").len() > 3 * gentle.len());
 }
@@ -155,7 +155,7 @@ fn an_undo_is_kept_for_its_own_cluster() {
     let dir = workspace.path();
     fs::write(dir.join("delete.yaml"), suite("delete", "{delete: {object: shop/secret/db, for: 5m}}"))
         .unwrap();
-    let mut run = command(dir, "run delete.yaml --disrupt prod").stdout(Stdio::null()).spawn().unwrap();
+    let mut run = command(dir, "run delete.yaml --disrupt prod").spawn().unwrap();
     while first.get("Secret", "shop", "db").is_some() {
         assert_eq!(run.try_wait().unwrap(), None);
         thread::sleep(Duration::from_millis(50));
@@ -199,4 +199,24 @@ fn a_run_does_not_apply_a_note_that_somebody_has_planted() {
     let (code, text, off) = stop_worker(workspace(&cluster).path(), "");
     assert!(code != 0 && off.is_empty() && text.contains("no undo log on this host lists"), "{code}: {text}");
     assert_eq!(cluster.get("ConfigMap", "default", "planted"), None);
+}
+
+#[test]
+fn a_node_whose_loss_stops_the_api_is_powered_on_at_once_and_is_the_last() {
+    let cluster = MockCluster::start(&[]);
+    let dir = workspace(&cluster);
+    cluster.fail_while_exists(dir.path().join("is-off.vm-1"));
+    let text = suite("stop", "{stopNode: {on: worker, for: 10m}}")
+        .replace("gap: {of: api/read/lb/reused, max: 30s}", "available: {of: [api], within: 2s}")
+        .replace("observe: 3s", "observe: 11m\n  stable: 2s\n  untilReached: true")
+        .replace("steps:", "forEach: worker, steps:");
+    fs::write(dir.path().join("stop.yaml"), text).unwrap();
+    let (code, text, off) = stop_worker(dir.path(), "");
+    assert!(
+        code != 0 && off == "vm-1\n" && text.contains("the API stayed down in mine/stop/1"),
+        "{code} {off}: {text}"
+    );
+    let results: Value =
+        serde_json::from_slice(&fs::read(only_run(dir.path()).join("results.json")).unwrap()).unwrap();
+    assert!(results.to_string().contains("ending the faults early"));
 }

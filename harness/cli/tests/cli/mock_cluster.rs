@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -13,7 +13,9 @@ use tokio::runtime::Runtime;
 use wiremock::{Mock, MockServer, Request, ResponseTemplate, matchers::any};
 
 /// The API group and the kind of each resource.
-const KINDS: [(&str, &str); 12] = [
+const KINDS: [(&str, &str); 14] = [
+    ("", "PersistentVolume"),
+    ("", "PersistentVolumeClaim"),
     ("", "Namespace"),
     ("", "Node"),
     ("", "Pod"),
@@ -36,6 +38,10 @@ struct Store {
     objects: BTreeMap<Key, Value>,
     /// The method and the path of each request that changed an object.
     writes: Vec<String>,
+    /// Each version of each object. Its index is the resource version minus 1.
+    versions: Vec<(Key, Value)>,
+    /// The API is down while this file exists.
+    outage: Option<PathBuf>,
 }
 
 pub struct MockCluster {
@@ -107,6 +113,10 @@ impl MockCluster {
         fs::write(dir.join("config"), config.to_string()).unwrap();
     }
 
+    pub fn fail_while_exists(&self, file: PathBuf) {
+        self.store.lock().unwrap().outage = Some(file);
+    }
+
     pub fn writes(&self) -> Vec<String> {
         self.store.lock().unwrap().writes.clone()
     }
@@ -119,12 +129,15 @@ impl MockCluster {
 impl Store {
     fn put(&mut self, key: Key, fields: &Value) -> Value {
         let (group, kind) = KINDS.into_iter().find(|(_, kind)| resource(kind) == key[0]).unwrap_or_default();
-        let (version, uid) =
-            (format!("{group}/v1"), format!("uid-{}", self.objects.len() + self.writes.len()));
+        let (version, uid) = (format!("{group}/v1"), format!("uid-{}", self.versions.len()));
+        if kind == "Namespace" {
+            self.put(["serviceaccounts", &key[2], "default"].map(str::to_owned), &json!({}));
+        }
         let new = json!({"apiVersion": version.trim_start_matches('/'), "metadata": {"uid": uid}});
         let stored = self.objects.entry(key.clone()).or_insert_with(|| object(kind, &key[1], &key[2], new));
         merge(stored, fields);
-        stored["metadata"]["resourceVersion"] = (self.writes.len() + 1).to_string().into();
+        stored["metadata"]["resourceVersion"] = (self.versions.len() + 1).to_string().into();
+        self.versions.push((key, stored.clone()));
         stored.clone()
     }
 
@@ -137,6 +150,9 @@ impl Store {
         let parts = Vec::from_iter(request.url.path().split('/').skip(1));
         let body: Value = request.body_json().unwrap_or_default();
         let (namespace, rest) = match &parts[..] {
+            _ if self.outage.as_ref().is_some_and(|file| file.exists()) => {
+                return failure(503, "ServiceUnavailable");
+            }
             ["version"] => return reply(200, json!({"gitVersion": "v1.34.3"})),
             ["healthz" | "readyz" | "livez"] => return reply(200, json!({})),
             [root] => return reply(200, discovery(*root == "api")),
@@ -174,18 +190,32 @@ impl Store {
             |other: &Key| key.iter().zip(other).all(|(own, other)| own.is_empty() || own == other);
         let mut found = self.objects.clone();
         found.retain(|other, object| is_selected(other) && has_labels(object));
-        let list = json!({"metadata": {"resourceVersion": "1"}, "items": Vec::from_iter(found.values())});
+        let list = json!({"metadata": {"resourceVersion": self.versions.len().to_string()}, "items": Vec::from_iter(found.values())});
         let selected = if name.is_some() { found.values().next().cloned() } else { Some(list) };
         let is_apply =
             request.headers.get("content-type").is_some_and(|kind| kind == "application/apply-patch+yaml");
         match (request.method.as_str(), selected) {
+            // The response cannot be streamed, so a watch ends after the changes up to now.
             ("GET", _) if query.contains_key("watch") => {
-                ResponseTemplate::new(200).set_delay(Duration::from_secs(600))
+                let seen = query.get("resourceVersion").and_then(|version| version.parse().ok()).unwrap_or(0);
+                let named = query.get("fieldSelector").and_then(|field| field.strip_prefix("metadata.name="));
+                let new = self.versions.iter().skip(seen).filter(|(key, object)| {
+                    is_selected(key) && has_labels(object) && named.is_none_or(|name| name == key[2])
+                });
+                let lines =
+                    new.map(|(_, object)| json!({"type": "MODIFIED", "object": object}).to_string() + "\n");
+                ResponseTemplate::new(200)
+                    .set_body_string(String::from_iter(lines))
+                    .set_delay(Duration::from_millis(300))
             }
             ("GET", Some(selected)) => reply(200, selected),
             ("POST", Some(_)) if name.is_some() => failure(409, "AlreadyExists"),
             (method, None) if method != "POST" && !is_apply => failure(404, "NotFound"),
-            _ if query.contains_key("dryRun") => reply(200, body),
+            (_, selected) if query.contains_key("dryRun") || !body["dryRun"].is_null() => {
+                let mut changed = selected.unwrap_or_default();
+                merge(&mut changed, &body);
+                reply(200, changed)
+            }
             (method, selected) => {
                 self.writes.push(format!("{method} {}", key.join("/")));
                 if method != "DELETE" {
@@ -208,7 +238,7 @@ fn discovery(is_core: bool) -> Value {
             "resource": resource(kind),
             "singularResource": kind.to_lowercase(),
             "responseKind": {"group": group, "version": "v1", "kind": kind},
-            "scope": if ["Namespace", "Node"].contains(&kind) { "Cluster" } else { "Namespaced" },
+            "scope": if ["Namespace", "Node", "PersistentVolume"].contains(&kind) { "Cluster" } else { "Namespaced" },
             "verbs": ["get", "list", "watch", "create", "patch", "delete"],
         }));
     }

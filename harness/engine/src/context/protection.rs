@@ -41,6 +41,8 @@ struct State {
     voters: Voters,
     /// Whether the last wait timed out, so that another one is pointless.
     has_given_up: bool,
+    /// The experiment that has cost the cluster its API.
+    api_lost_in: Option<String>,
 }
 
 impl Protection {
@@ -57,6 +59,16 @@ impl Protection {
         (state.inventory.clone(), state.voters.clone())
     }
 
+    /// Remembers that the API stayed down beyond its budget. Any further node could cause the same outage.
+    pub fn note_api_loss(&self, experiment: &str) {
+        lock(&self.state).api_lost_in = Some(experiment.to_owned());
+    }
+
+    /// The experiment in which the API stayed down beyond its budget.
+    pub fn api_lost_in(&self) -> Option<String> {
+        lock(&self.state).api_lost_in.clone()
+    }
+
     /// Waits until everything that was ready at the start of the run is ready again, and then reads etcd's members.
     pub async fn await_recovery(
         &self,
@@ -64,6 +76,12 @@ impl Protection {
         plan: &Plan,
         recorder: &Recorder,
     ) -> Result<(), ExperimentError> {
+        if let Some(experiment) = self.api_lost_in() {
+            return Err(ExperimentError::Unmet(format!(
+                "recoup takes no further node away, because the API stayed down in {experiment}; if it lost a control \
+ plane node, look for a stale etcd member with `etcdctl member list`"
+            )));
+        }
         let limit: Duration = if lock(&self.state).has_given_up { Duration::ZERO } else { wait_limit(plan) };
         let poll: Poll = Poll::new(PERIOD, limit);
         let mut announced: String = String::new();

@@ -251,9 +251,8 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let mut following = RecordFollower::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
     let period = Pace::of(plan).recovery_period;
-    let keeps_api: bool = context.protection.is_some()
-        && plan.causes(Effect::takes_node)
-        && protects_quorum(plan, context.cluster.fingerprint());
+    let keeps_api: bool =
+        plan.causes(Effect::takes_node) && protects_quorum(plan, context.cluster.fingerprint());
     let mut undone = false;
     loop {
         tokio::select! {
@@ -278,10 +277,12 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
         }
         if !undone
             && keeps_api
+            && let Some(protection) = &context.protection
             && !context.faults.early_end().is_cancelled()
             && live.has_lost_api(recorder.clock().now())
         {
             recorder.note("ending the faults early, because the API is still down after its budget");
+            protection.note_api_loss(&plan.id);
             context.faults.early_end().cancel();
         }
         if let Some(repair) = context.faults.manual_repair()

@@ -4,7 +4,7 @@
 //! restarts in a row, the controller-manager can miss the node Leases for that long, and marks healthy nodes as not
 //! ready. recoup cannot restart a vendor's components to clear the back-off.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 use recoup_model::{
     plan::Plan,
@@ -16,20 +16,40 @@ use recoup_model::{
 /// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
 const RESET: Duration = Duration::from_secs(120);
 
+/// A file in a run's directory with the UID of the cluster. It was modified when the run's last operation ended.
+const LAST_OPERATION: &str = "last-operation";
+
+/// Tells later runs that an operation on the cluster has just ended.
+pub(super) fn note_for_later_runs(run: &Path, cluster: &str) {
+    // Without the file, the next run merely starts too early.
+    fs::write(run.join(LAST_OPERATION), cluster).ok();
+}
+
+/// How long an operation must wait because of the runs in the directory `runs`, if at all.
+pub(super) fn remaining_after_runs(runs: &Path, cluster: &str) -> Option<Duration> {
+    let remaining = |file: &Path| {
+        let left: Duration = RESET.checked_sub(fs::metadata(file).ok()?.modified().ok()?.elapsed().ok()?)?;
+        (fs::read_to_string(file).ok()? == cluster).then_some(left)
+    };
+    fs::read_dir(runs).ok()?.flatten().filter_map(|run| remaining(&run.path().join(LAST_OPERATION))).max()
+}
+
 /// When the last vendor operation ended, by the cluster's UID. Several profiles can share an existing cluster.
 #[derive(Default)]
 pub(super) struct InformerBackoff(BTreeMap<String, Offset>);
 
 impl InformerBackoff {
-    /// Remembers the end of the experiment's faults, if they include a vendor operation.
-    pub fn note(&mut self, cluster: &str, plan: &Plan, records: impl FnOnce() -> Vec<Record>) {
+    /// Remembers the end of the experiment's faults, if they include a vendor operation. Returns whether they do.
+    pub fn note(&mut self, cluster: &str, plan: &Plan, records: impl FnOnce() -> Vec<Record>) -> bool {
         let is_fault =
             |record: &Record| matches!(record.event, Event::Injected { .. } | Event::Undone { .. });
         if plan.has_operation()
             && let Some(last) = records().into_iter().rfind(is_fault)
         {
             self.0.insert(cluster.to_owned(), last.at);
+            return true;
         }
+        false
     }
 
     /// How long the experiment must wait before it starts, if at all.
@@ -54,6 +74,21 @@ mod tests {
              assertions: [noLostWrites]\n  variants: [{{name: v, steps: [{{{step}}}]}}]\n"
         );
         load("t.yaml", &text).unwrap().remove(0)
+    }
+
+    #[test]
+    fn an_operation_of_an_earlier_run_counts_for_two_minutes() {
+        let runs = tempfile::tempdir().unwrap();
+        let run = runs.path().join("earlier");
+        fs::create_dir(&run).unwrap();
+        note_for_later_runs(&run, "a");
+        let age = |seconds| {
+            let file = fs::File::options().append(true).open(run.join(LAST_OPERATION)).unwrap();
+            file.set_modified(std::time::SystemTime::now() - Duration::from_secs(seconds)).unwrap();
+            ["a", "b"]
+                .map(|cluster| remaining_after_runs(runs.path(), cluster).map(|left| left.as_secs() / 30))
+        };
+        assert_eq!([age(30), age(121)], [[Some(2), None], [None, None]]);
     }
 
     #[test]

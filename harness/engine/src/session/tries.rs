@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
+    cluster::topology::Fingerprint,
     plan::{EarlierAttempt, Plan},
     record::event::{Activity, Event, Stage},
     result::{ExperimentResult, Reason, ReasonKind, Verdict},
@@ -10,6 +11,7 @@ use recoup_model::{
     trials::repetition::trial_seed,
 };
 
+use super::informer_backoff::{note_for_later_runs, remaining_after_runs};
 use super::{settings::ClusterKey, state::Session};
 use crate::{
     context::ActiveFaults,
@@ -147,7 +149,9 @@ impl Session {
             }
             let invalid_attempts = earlier.len() - plan.unconfirmed_regressions();
             let may_retry = result.suspect.is_some() || invalid_attempts < self.settings.tries as usize;
-            if !may_retry || !result.spoiled() || !healthy || self.retained_setup.is_some() {
+            let has_lost_api: bool =
+                self.protections.values().any(|protection| protection.api_lost_in().is_some());
+            if !may_retry || !result.spoiled() || !healthy || has_lost_api || self.retained_setup.is_some() {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {
@@ -163,7 +167,11 @@ impl Session {
 
     /// Waits until the last vendor operation cannot affect this experiment's operation.
     async fn wait_for_informers(&self, cluster: &str, plan: &Plan) -> Result<(), EngineError> {
-        let Some(pause) = self.informer_backoff.remaining(cluster, plan, self.recorder.clock().now()) else {
+        let own: Option<Duration> =
+            self.informer_backoff.remaining(cluster, plan, self.recorder.clock().now());
+        let of_earlier_runs =
+            || plan.has_operation().then(|| remaining_after_runs(&self.settings.runs, cluster))?;
+        let Some(pause) = own.or_else(of_earlier_runs) else {
             return Ok(());
         };
         self.recorder.progress_of(Activity::Setup, format!(
@@ -202,8 +210,11 @@ impl Session {
         let admission = unless_cancelled(&cancel, self.admit(&mut context, plan, &risks)).await?;
         let result =
             experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared, admission).await;
-        self.informer_backoff
-            .note(&context.cluster.fingerprint().instance, plan, || self.recorder.experiment());
+        let Fingerprint { instance, provider, .. } = context.cluster.fingerprint();
+        if self.informer_backoff.note(instance, plan, || self.recorder.experiment()) && !provider.simulated()
+        {
+            note_for_later_runs(self.dir(), instance);
+        }
         if context.setup.is_left_in_place() {
             self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }

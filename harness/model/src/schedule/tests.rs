@@ -173,7 +173,7 @@ fn a_node_that_may_not_come_back_is_rebooted_only_if_its_risk_is_accepted() {
 fn further_workers_are_those_with_risks_up_to_the_limit_and_need_consent() {
     let mut world = World::new(3, 6);
     world.risks = vec![
-        boot_risk(&["w2", "w4", "w5", "w6"]),
+        Risk { functions: vec![ClusterFunction::Dns], ..boot_risk(&["w2", "w4", "w5", "w6"]) },
         Risk { trigger: RiskTrigger::NodeLoss(Vec::new()), ..boot_risk(&["w5"]) },
         Risk { trigger: RiskTrigger::Crash("containerd".into()), ..boot_risk(&["w1"]) },
     ];

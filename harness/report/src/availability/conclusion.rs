@@ -12,8 +12,17 @@ use crate::text::sentence;
 const SOUND: &str = "no function depends on a single tested node, and every node came back";
 
 pub(crate) fn conclusion(found: &Availability) -> String {
+    // The same members are missing whichever node is lost, and each experiment's result says so.
+    let is_quorum =
+        |failure: &&AvailabilityFailure| matches!(failure, AvailabilityFailure::QuorumLoss { .. });
+    let listed = found
+        .failures
+        .iter()
+        .find(is_quorum)
+        .into_iter()
+        .chain(found.failures.iter().filter(|failure| !is_quorum(failure)));
     let (others, failures): (Vec<_>, Vec<_>) =
-        found.failures.iter().partition(|failure| matches!(failure, AvailabilityFailure::Experiment { .. }));
+        listed.partition(|failure| matches!(failure, AvailabilityFailure::Experiment { .. }));
     let [others, failures] = [others, failures].map(|failures| {
         Vec::from_iter(failures.into_iter().map(|failure| describe(found, failure))).join("; ")
     });
