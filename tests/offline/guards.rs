@@ -137,3 +137,15 @@ async fn the_run_stops_at_a_replica_that_does_not_come_back() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_node_is_frozen_if_the_experiment_could_not_pass() {
+    let mut plan = freeze("ha", "worker", false);
+    // The simulation has no sender pods that could test DNS.
+    let text = r#"{"available": {"of": ["dns"], "within": "1s"}}"#;
+    plan.assertions.push(serde_json::from_str(text).unwrap());
+    let shop = Arc::new(Shop::default());
+    let (_, results) = preview_and_run(&shop, &plan, 1, |_, _| {}).await;
+    let reasons = results[0].reason_texts().join("; ");
+    assert!(shop.frozen.lock().unwrap().is_empty() && reasons.contains("could not pass"), "{reasons}");
+}

@@ -247,7 +247,18 @@ mod tests {
     use super::*;
 
     fn file(rest: &str) -> Result<PowerDriver, SuiteError> {
-        let supported = ["ip", "plug", "password", "ssl_insecure", "action"].map(String::from);
+        let supported = [
+            "ip",
+            "ipaddr",
+            "plug",
+            "port",
+            "password",
+            "api_key",
+            "power_timeout",
+            "ssl_insecure",
+            "action",
+        ]
+        .map(String::from);
         let text = format!("apiVersion: recoup/v1\nkind: PowerDriver\nagent: fence_x\n{rest}\n");
         load("p.yaml", &text, Some(&supported))
     }
@@ -274,6 +285,15 @@ mod tests {
     }
 
     #[test]
+    fn anchors_and_former_names_do_not_change_which_value_wins() {
+        let plain = file("parameters:\nnodes: {a: {ip: own, plug: 1}, b: {ip: own, plug: 2}}").unwrap();
+        let short =
+            file("parameters: {ipaddr: shared}\nnodes: {a: &a {ip: own, plug: 1}, b: {<<: *a, plug: 2}}")
+                .unwrap();
+        assert_eq!(plain.hosts, short.hosts);
+    }
+
+    #[test]
     fn whatever_could_select_another_host_or_action_is_rejected_at_its_location() {
         for (rest, expected) in [
             ("nodes: {a: {plug: '1,2'}}", "several hosts"),
@@ -283,6 +303,11 @@ mod tests {
             ("nodes: {a: {plug: [1]}}", "expected a string"),
             ("nodes: {a: {plug: 1, password: x}}", "`password: {env: NAME}`"),
             ("nodes: {a: {plug: 1}, b: {plug: '1', password: {env: B}}}", "b and a have the same address"),
+            ("nodes: {a: {plug: 1, power_timeout: 60}, b: {plug: 1}}", "the same host"),
+            ("nodes: {a: {plug: 1}, b: {port: 1}}", "the same host"),
+            ("nodes: {a: {plug: 1, port: 2}}", "another name of `plug`"),
+            ("nodes: {a: {plug: ''}}", "is empty"),
+            ("nodes: {a: {plug: 1, api_key: x}}", "`api_key: {env: NAME}`"),
             ("nodes: {--all: {plug: 1}}", "only letters"),
             ("controllers: {c: {address: c.example, parameters: {}}}\nnodes: {}", "expected the IP address"),
             (

@@ -160,12 +160,15 @@ fn an_undo_is_kept_for_its_own_cluster() {
         assert_eq!(run.try_wait().unwrap(), None);
         thread::sleep(Duration::from_millis(50));
     }
-    let log = fs::read_to_string(only_run(dir).join("reaper.log")).unwrap();
-    let reaper = log.split("(process ").nth(1).unwrap().split(')').next().unwrap();
-    assert!(Command::new("kill").args(["-9", reaper, &run.id().to_string()]).status().unwrap().success());
-    run.wait().unwrap();
-    make_old(&only_run(dir).join("ledger.jsonl"));
     second.select(dir);
+    let (code, text) = output(&mut command(dir, "heal --context prod"));
+    run.kill().unwrap();
+    run.wait().unwrap();
+    assert!(code == 3 && text.contains("lists a fault on prod"), "{code}: {text}");
+    while !fs::read_to_string(only_run(dir).join("reaper.log")).unwrap().contains("done; 1 left") {
+        thread::sleep(Duration::from_millis(50));
+    }
+    make_old(&only_run(dir).join("ledger.jsonl"));
     let (code, text) = output(&mut command(dir, "heal --context prod"));
     assert!(code == 8 && text.contains(&first.url()), "{code}: {text}");
     assert_eq!(second.writes(), [""; 0]);

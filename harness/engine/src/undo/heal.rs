@@ -71,7 +71,7 @@ pub struct Report {
     pub checked: Vec<String>,
     /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
-    /// A message for each cluster whose stored undos could not be read from the API.
+    /// A message for each cluster whose undos could not be read.
     pub unchecked: Vec<String>,
     /// Undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
@@ -149,7 +149,16 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     for (undo_log, cluster) in elsewhere.iter().filter(|(_, cluster)| !clusters.contains(cluster)) {
         healed.extend(heal_from_undo_log(undo_log, provider, cluster, false, &|_| ()).await);
     }
-    let mut unchecked = Vec::new();
+    // These clusters look clean, but are not.
+    let is_unseen = |(_, kind, cluster): &&(_, Option<ProviderKind>, String)| {
+        *kind == Some(provider.kind()) && !clusters.contains(cluster)
+    };
+    let unseen = found.held.iter().filter(is_unseen);
+    let mut unchecked: Vec<String> = unseen
+        .map(|(path, _, cluster)| {
+            format!("{} lists a fault on {cluster}, and its run or reaper is still at work", path.display())
+        })
+        .collect();
     let is_existing = provider.kind().needs_context();
     for cluster in clusters {
         let held = match lock_after_cleanup(provider, &cluster, &holder, CLEANUP_LIMIT).await {

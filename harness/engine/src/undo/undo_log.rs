@@ -562,6 +562,8 @@ pub struct FoundUndoLogs {
     pub unhealed: Vec<(PathBuf, UndoLog)>,
     /// The undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
+    /// The undo logs that a run or its reaper holds, each with a cluster for which it lists an undo.
+    pub held: BTreeSet<(PathBuf, Option<ProviderKind>, String)>,
 }
 
 /// An undo log that this version of recoup cannot read.
@@ -613,14 +615,17 @@ pub fn find(runs: &Path) -> Result<FoundUndoLogs, UndoLogError> {
     dirs.retain(has_undo_log);
     dirs.sort();
     for dir in dirs {
+        let path = dir.join(FILE);
+        let affected =
+            || affected_clusters(&String::from_utf8_lossy(&std::fs::read(&path).unwrap_or_default()));
         match UndoLog::open(&dir) {
             Ok(undo_log) if !undo_log.has_pending_work() => {}
             Ok(undo_log) => found.unhealed.push((dir, undo_log)),
-            Err(UndoLogError::Busy(_)) => {}
+            Err(UndoLogError::Busy(_)) => {
+                found.held.extend(affected().into_iter().map(|(kind, cluster)| (path.clone(), kind, cluster)))
+            }
             Err(error) => {
-                let path = dir.join(FILE);
-                let text = std::fs::read(&path).unwrap_or_default();
-                let affected_clusters = affected_clusters(&String::from_utf8_lossy(&text));
+                let affected_clusters = affected();
                 found.unreadable.push(Unreadable { path, why: error.to_string(), affected_clusters });
             }
         }

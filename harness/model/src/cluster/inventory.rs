@@ -61,3 +61,46 @@ impl Inventory {
         remaining.count().min(now.and_then(|now| now.desired).unwrap_or(usize::MAX))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::workloads::{Owner, Replica},
+        *,
+    };
+
+    fn inventory(owner: Owner, desired: usize, ready_on: &[&str], allowed: usize) -> Inventory {
+        let pods =
+            ready_on.iter().map(|node| Replica { name: "p".into(), node: (*node).into(), is_ready: true });
+        Inventory {
+            nodes: [("a".into(), true), ("b".into(), true)].into(),
+            workloads: [(
+                "web".into(),
+                Workload { owner, desired: Some(desired), pods: pods.collect(), ..Workload::default() },
+            )]
+            .into(),
+            budgets: [("budget".into(), DisruptionBudget { allowed, nodes: Vec::new() })].into(),
+            ..Inventory::default()
+        }
+    }
+
+    #[test]
+    fn what_was_ready_is_missing_unless_its_owner_has_removed_it() {
+        let web =
+            |desired, ready_on: &[&str], allowed| inventory(Owner::Controller, desired, ready_on, allowed);
+        let start = web(3, &["a", "b"], 1);
+        assert_eq!(web(3, &["b", "b"], 1).missing_since(&start), [""; 0], "the third pod was never ready");
+        assert_eq!(
+            web(3, &["b"], 0).missing_since(&start),
+            ["web has 1 of 2 ready pods", "budget allows 0 disruptions instead of 1"]
+        );
+        assert_eq!(web(1, &["b"], 1).missing_since(&start), [""; 0], "scaled down");
+        assert_eq!(Inventory::default().missing_since(&start), [""; 0], "deleted");
+        let mut now = inventory(Owner::DaemonSet, 2, &["a"], 1);
+        let start = inventory(Owner::DaemonSet, 2, &["a", "b"], 1);
+        now.nodes.insert("b".into(), false);
+        assert_eq!(now.missing_since(&start), ["node b is not ready", "web has 1 of 2 ready pods"]);
+        now.nodes.remove("b");
+        assert_eq!(now.missing_since(&start), [""; 0], "an autoscaler has removed the node");
+    }
+}

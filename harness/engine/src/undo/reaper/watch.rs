@@ -90,8 +90,17 @@ pub async fn reap(
     };
     let deadline = Instant::now() + RETRY_LIMIT;
     let holder = Holder::this_process(Role::Reaper, dir);
+    // Even the lock would change another cluster. Retrying would only keep the undo log from `recoup heal`.
+    let mut elsewhere: Vec<String> = Vec::new();
+    for (kind, cluster) in undo_log.open_clusters().into_iter().filter(|(kind, _)| kind.needs_context()) {
+        if let Some(error) = other_cluster(&undo_log, &*provider(kind), &cluster).await {
+            tell(format!("the undo log is not applied, because {error}"));
+            elsewhere.push(cluster);
+        }
+    }
     loop {
-        let clusters = undo_log.open_clusters();
+        let mut clusters = undo_log.open_clusters();
+        clusters.retain(|(_, cluster)| !elsewhere.contains(cluster));
         let reaping = clusters.iter().map(|(kind, cluster)| {
             let provider = provider(*kind);
             let undo_log = &undo_log;
@@ -100,7 +109,7 @@ pub async fn reap(
         });
         let left: usize = join_all(reaping).await.into_iter().sum();
         if left == 0 || Instant::now() >= deadline {
-            return Ok(left);
+            return Ok(left + elsewhere.len());
         }
         tell(format!("{left} cleanup tasks left; next attempt in {}", Span(RETRY_PERIOD)));
         sleep(RETRY_PERIOD).await;
@@ -115,14 +124,13 @@ async fn reap_cluster(
     holder: &Holder,
     tell: &(dyn Fn(String) + Send + Sync),
 ) -> usize {
-    // Even the lock would change the other cluster.
-    if let Some(error) =
-        other_cluster(undo_log, provider, cluster).await.filter(|_| provider.kind().needs_context())
-    {
-        tell(format!("the undo log is not applied, because {error}"));
-        return 1;
-    }
-    let _lock = match timeout(LOCK_LIMIT, lock(provider, cluster, holder)).await {
+    // The lock would recreate recoup's namespace if `recoup heal` has just removed it. No run uses such a cluster.
+    let locking = async {
+        let is_clean: bool =
+            provider.kind().needs_context() && matches!(provider.has_traces(cluster).await, Ok(false));
+        if is_clean { Ok(None) } else { lock(provider, cluster, holder).await }
+    };
+    let _lock = match timeout(LOCK_LIMIT, locking).await {
         Ok(Ok(lock)) => lock,
         // A run that has started since heals the cluster itself.
         Ok(Err(error @ ClusterError::InUse { .. })) => {
