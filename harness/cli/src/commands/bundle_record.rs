@@ -50,13 +50,57 @@ pub fn copy_record(
 mod tests {
     use std::fs;
 
+    use recoup_engine::{EVENTS, reader::read_run};
     use recoup_model::{
         record::event::{Event, Record},
-        result::Diagnostics,
+        result::{Diagnostics, RunResult},
         time::Offset,
     };
 
     use super::*;
+
+    #[test]
+    fn records_of_real_clusters_keep_their_verdicts_but_not_their_nodes() {
+        let more = std::env::var_os("RECOUP_RELEASE_SAMPLES").unwrap_or_default();
+        let mut folders = Vec::from_iter(std::env::split_paths(&more).filter(|folder| folder.is_dir()));
+        folders.push(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases"));
+        let mut checked = 0;
+        while let Some(folder) = folders.pop() {
+            folders.extend(
+                fs::read_dir(&folder)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path())
+                    .filter(|path| path.is_dir()),
+            );
+            // Large records take minutes without optimization.
+            if !fs::metadata(folder.join(EVENTS)).is_ok_and(|file| file.len() < 350_000) {
+                continue;
+            }
+            let Ok(before) = read_run(&folder, true) else { continue };
+            let copy = tempfile::tempdir().unwrap();
+            let redactor = Redactor::new(None, &[], None);
+            copy_record(&folder.join(EVENTS), &copy.path().join(EVENTS), Some(redactor), "", false).unwrap();
+            let after = read_run(copy.path(), true).unwrap();
+            let verdicts = |run: &RunResult| {
+                (run.verdict, Vec::from_iter(run.experiments.iter().map(|result| result.verdict)))
+            };
+            assert_eq!(verdicts(&before.judged), verdicts(&after.judged), "{}", folder.display());
+            let text =
+                String::from_utf8(zstd::decode_all(File::open(copy.path().join(EVENTS)).unwrap()).unwrap())
+                    .unwrap();
+            let nodes = before.judged.clusters.iter().flat_map(|cluster| &cluster.nodes);
+            for name in nodes.map(|node| &*node.name).chain(["shop/redis"]) {
+                assert_eq!(
+                    text.lines().find(|line| line.contains(name)),
+                    None,
+                    "{name} in {}",
+                    folder.display()
+                );
+            }
+            checked += 1;
+        }
+        assert!(checked >= 3);
+    }
 
     #[test]
     fn logs_stay_out_of_a_bundle_unless_they_are_asked_for() {

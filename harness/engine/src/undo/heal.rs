@@ -161,19 +161,32 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
         .collect();
     let is_existing = provider.kind().needs_context();
     for cluster in clusters {
-        let held = match lock_after_cleanup(provider, &cluster, &holder, CLEANUP_LIMIT).await {
+        let lock = || lock_after_cleanup(provider, &cluster, &holder, CLEANUP_LIMIT);
+        let is_unreachable = |error: &ClusterError| {
+            is_existing && !matches!(error, ClusterError::InUse { .. } | ClusterError::Missing { .. })
+        };
+        let mut locked = lock().await;
+        // This lock needs the API, which may be down until the undos from the undo logs have run.
+        if locked.as_ref().is_err_and(is_unreachable) {
+            let done: Vec<Healed> =
+                heal_locked(&found.unhealed, provider, &cluster, None, false, Own::Keep(&[]), &mut unchecked)
+                    .await?;
+            let poll: Poll = Poll::new(IN_FLIGHT, UNDO_RETRY_TIMEOUT);
+            while done.iter().any(|one| matches!(one.outcome, Ok(true)))
+                && locked.as_ref().is_err_and(is_unreachable)
+                && poll.again().await
+            {
+                locked = lock().await;
+            }
+            // With the lock, the failed undos are tried again.
+            healed.extend(done.into_iter().filter(|one| one.outcome.is_ok() || locked.is_err()));
+        }
+        let held = match locked {
             Ok(held) => held,
             Err(error @ ClusterError::InUse { .. }) => {
                 in_use.push(error.to_string());
                 checked.retain(|name| *name != cluster);
                 continue;
-            }
-            // This lock needs the API, which may be down until the faults are undone. Without the lock, run
-            // only the undos from the undo logs.
-            Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
-                checked.retain(|name| *name != cluster);
-                healed.push(unknown_run(&cluster, error));
-                None
             }
             // It is not known whether another run uses the cluster.
             Err(error) => {
