@@ -1,4 +1,4 @@
-//! With default options, recoup does no harm to a cluster that it did not create.
+//! With default options, recoup does not damage a cluster that it did not create.
 
 use std::{fs, path::Path, process::Command, thread, time::Duration};
 

@@ -136,7 +136,7 @@ fn describe(mut missing: Vec<String>) -> Option<String> {
     (!missing.is_empty()).then(|| missing.join("; "))
 }
 
-/// The error if recoup cannot tell what a node event would harm.
+/// The error if recoup cannot tell what a node event would stop.
 pub fn unreadable(error: ClusterError) -> ExperimentError {
     ExperimentError::Unmet(format!(
         "recoup takes no node away, because it cannot tell what runs there: {error}"

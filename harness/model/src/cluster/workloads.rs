@@ -14,7 +14,7 @@ pub struct Workload {
     pub owner: Owner,
     /// The number of pods that the owner asks for, if recoup has read the owner.
     pub desired: Option<usize>,
-    /// Whether the pods may exit for good, as those of a Job do.
+    /// Whether the pods may exit permanently, as those of a Job do.
     pub completes: bool,
     /// Whether it belongs to the system: it is in `kube-system`, or has one of the system's PriorityClasses.
     pub is_add_on: bool,

@@ -1,4 +1,4 @@
-//! What an experiment may do to a cluster that recoup did not create. Each consent stands for one kind of harm.
+//! What an experiment may do to a cluster that recoup did not create. Each consent stands for one kind of damage.
 
 use super::guards::protects_quorum;
 use crate::{

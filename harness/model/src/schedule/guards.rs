@@ -110,7 +110,7 @@ impl<'a> Guards<'a> {
         })
     }
 
-    /// The workloads and PodDisruptionBudgets that the loss of these nodes would harm.
+    /// The workloads and PodDisruptionBudgets that the loss of these nodes would break.
     fn workloads<'g>(&'g self, lost: &'g [String]) -> impl Iterator<Item = Rejection> + 'g {
         let reject = |rule: &str, object: &str, harm: String| {
             let remedy: String = missing_entry(&self.plan.accepted_risks, rule, object)?;
