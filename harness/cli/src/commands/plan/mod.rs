@@ -236,6 +236,13 @@ pub struct Source {
     preview: Arc<Preview>,
 }
 
+impl Source {
+    fn of_cluster(cluster: Arc<dyn Cluster>, origin: String, assumed: Vec<Capability>) -> Source {
+        let settings = cluster.configuration().clone();
+        Source { preview: Arc::default(), assumed, origin, settings, cluster: Some(cluster) }
+    }
+}
+
 /// True if an argument names or describes a cluster.
 fn names_cluster(args: &RunOptions) -> bool {
     let args::ClusterArgs { name, image, kubernetes } = &args.creation;
@@ -278,13 +285,7 @@ async fn read_by_kubeconfig(
     let (cluster, _) = provider.obtain(&requested, &|message| tell(&message)).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
     let assumed = if args.node_agent { possible_agent_capabilities(&*cluster).await } else { Vec::new() };
-    Ok(Source {
-        preview: Arc::default(),
-        assumed,
-        origin,
-        settings: cluster.configuration().clone(),
-        cluster: Some(cluster),
-    })
+    Ok(Source::of_cluster(cluster, origin, assumed))
 }
 
 /// Reads the settings of the cluster that a run with these arguments would use.
@@ -322,13 +323,7 @@ pub async fn read_cluster(
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
-    Ok(Source {
-        preview: Arc::default(),
-        assumed,
-        origin,
-        settings: cluster.configuration().clone(),
-        cluster: Some(cluster),
-    })
+    Ok(Source::of_cluster(cluster, origin, assumed))
 }
 
 fn no_such_cluster(requested: &ClusterRequest) -> CliError {
