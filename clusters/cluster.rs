@@ -302,6 +302,14 @@ pub trait ClusterHealth: Send + Sync {
         Ok(Inventory::default())
     }
 
+    /// The inventory that [`Self::inspect`] has read, or else a new one.
+    ///
+    /// # Errors
+    /// See [`Self::inventory`].
+    async fn inspected_inventory(&self) -> Result<Inventory, ClusterError> {
+        self.inventory().await
+    }
+
     /// Reads etcd's member list from the first member that responds.
     ///
     /// # Errors

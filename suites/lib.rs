@@ -16,6 +16,7 @@ suites![
     "failover/worker",
     "failover/overlap",
     "failover/power-cut",
+    "failover/eviction",
     "etcd/member-loss",
     "etcd/manifest-removed",
     "etcd/leader-loss",

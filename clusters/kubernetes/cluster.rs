@@ -284,6 +284,14 @@ impl ClusterHealth for KubernetesCluster {
         super::discovery::inventory::read(self).await
     }
 
+    async fn inspected_inventory(&self) -> Result<Inventory, ClusterError> {
+        let inspected: Option<Inventory> = self.observer.inspected.lock().await.take();
+        match inspected {
+            Some(inventory) => Ok(inventory),
+            None => self.inventory().await,
+        }
+    }
+
     async fn voters(&self) -> Voters {
         self.find_voters().await
     }

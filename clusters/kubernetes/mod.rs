@@ -9,6 +9,7 @@ mod discovery;
 pub(crate) mod etcd;
 #[cfg(test)]
 pub(crate) mod example;
+mod forecast;
 pub(crate) mod health;
 pub(crate) mod host;
 pub(crate) mod inspection;

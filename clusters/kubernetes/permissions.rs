@@ -20,7 +20,11 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{objects::namespace, observe::declared::check_consent, workload::names::NAMESPACE};
+use super::{
+    objects::namespace,
+    observe::{declared::check_consent, functions},
+    workload::names::NAMESPACE,
+};
 use crate::{ClusterError, Objects, cluster::LOAD_NAMESPACE};
 
 /// The pods that recoup may run in its own namespace.
@@ -43,13 +47,41 @@ type RuleTarget = (String, String, Option<String>);
 #[derive(Debug, Default)]
 pub struct Permissions(BTreeMap<Option<String>, BTreeMap<RuleTarget, BTreeSet<&'static str>>>);
 
-const SYSTEM: Option<&str> = Some("kube-system");
-const OWN: Option<&str> = Some(NAMESPACE);
+pub(super) const SYSTEM: Option<&str> = Some("kube-system");
+pub(super) const OWN: Option<&str> = Some(NAMESPACE);
 const LEASE: &str = "leases.coordination.k8s.io";
 const DEPLOYMENT: &str = "deployments.apps";
 const RBAC: &str = "rbac.authorization.k8s.io";
 /// The verbs that recoup needs to manage its own objects.
-const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
+pub(super) const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
+
+/// The arguments of [`Permissions::add`], as a constant.
+pub struct Permission {
+    namespace: Option<&'static str>,
+    resource: &'static str,
+    name: Option<&'static str>,
+    verbs: &'static [&'static str],
+}
+
+impl Permission {
+    pub(super) const fn new(
+        namespace: Option<&'static str>,
+        resource: &'static str,
+        verbs: &'static [&'static str],
+    ) -> Permission {
+        Permission { namespace, resource, name: None, verbs }
+    }
+
+    /// Allows a list in all namespaces.
+    pub(super) const fn list(resource: &'static str) -> Permission {
+        Permission::new(None, resource, &["list"])
+    }
+
+    /// Limits the permission to one object.
+    pub(super) const fn named(self, name: &'static str) -> Permission {
+        Permission { name: Some(name), ..self }
+    }
+}
 
 impl Permissions {
     /// Computes the permissions for `plans`, whose manifests must already be loaded.
@@ -184,44 +216,8 @@ impl Permissions {
 
     /// Adds the permissions to test a function of the cluster.
     fn add_function(&mut self, function: ClusterFunction) {
-        match function {
-            ClusterFunction::InClusterApi => {
-                self.add(Some("default"), "services", Some("kubernetes"), &["get"])
-            }
-            ClusterFunction::Heartbeats => self.add(Some("kube-node-lease"), LEASE, None, &["get"]),
-            ClusterFunction::Dns | ClusterFunction::NewNames => {
-                self.add(SYSTEM, "services", None, &["list"]);
-                self.add(SYSTEM, "configmaps", Some("coredns"), &["get"]);
-            }
-            ClusterFunction::AddOns | ClusterFunction::Workloads => self.add(None, "pods", None, &["list"]),
-            ClusterFunction::AggregatedApis => {
-                self.add(None, "apiservices.apiregistration.k8s.io", None, &["list"])
-            }
-            // Calling a webhook needs `services/proxy`, which comes close to cluster-admin.
-            ClusterFunction::Webhooks => {
-                self.add(None, "mutatingwebhookconfigurations.admissionregistration.k8s.io", None, &["list"]);
-                self.add(
-                    None,
-                    "validatingwebhookconfigurations.admissionregistration.k8s.io",
-                    None,
-                    &["list"],
-                );
-                self.add(None, "customresourcedefinitions.apiextensions.k8s.io", None, &["list"]);
-            }
-            ClusterFunction::LogsAndExec => self.add(OWN, "pods/exec", None, &["get", "create"]),
-            ClusterFunction::Volumes => {
-                self.add(None, "storageclasses.storage.k8s.io", None, &["list"]);
-                self.add(OWN, "persistentvolumeclaims", None, MANAGE);
-            }
-            ClusterFunction::Ingress => {
-                self.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
-                // These permissions are needed to find the address of the ingress controller.
-                self.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
-                self.add(None, "services", None, &["list"]);
-            }
-            // Approving certificates, deleting any namespace and using the proxy to any Service come close to
-            // cluster-admin. Without these permissions, recoup reports that it cannot measure the functions.
-            _ => {}
+        for Permission { namespace, resource, name, verbs } in functions::permissions(function) {
+            self.add(*namespace, resource, *name, verbs);
         }
     }
 

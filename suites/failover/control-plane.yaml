@@ -24,7 +24,7 @@ spec:
           node-ports, volumes, ingress]
         within: 2m
         optional: true
-    - available: {of: [workloads], within: 2m, optional: true, advisory: true}
+    - available: {of: [workloads, services, load-balancers], within: 2m, optional: true, advisory: true}
     # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
@@ -35,7 +35,7 @@ spec:
           node-ports, volumes, ingress]
         within: 150s
         optional: true
-    - recovers: {of: [workloads], within: 150s, optional: true, advisory: true}
+    - recovers: {of: [workloads, services, load-balancers], within: 150s, optional: true, advisory: true}
     - noLostWrites: {}
   variants:
     - name: default

@@ -21,7 +21,7 @@ spec:
         within: 2m
         afterStep: 2
         optional: true
-    - available: {of: [workloads], within: 2m, afterStep: 2, optional: true, advisory: true}
+    - available: {of: [workloads, services, load-balancers], within: 2m, afterStep: 2, optional: true, advisory: true}
     # See failover/control-plane.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
@@ -32,7 +32,7 @@ spec:
           node-ports, volumes, ingress]
         within: 150s
         optional: true
-    - recovers: {of: [workloads], within: 150s, optional: true, advisory: true}
+    - recovers: {of: [workloads, services, load-balancers], within: 150s, optional: true, advisory: true}
   variants:
     - name: default
       steps:

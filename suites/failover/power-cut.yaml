@@ -17,7 +17,7 @@ spec:
           node-ports, volumes, ingress]
         within: 4m
         optional: true
-    - recovers: {of: [workloads], within: 4m, optional: true, advisory: true}
+    - recovers: {of: [workloads, services, load-balancers], within: 4m, optional: true, advisory: true}
     - noLostWrites: {}
   variants:
     - name: default

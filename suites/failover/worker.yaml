@@ -19,7 +19,7 @@ spec:
           node-ports, volumes, ingress]
         within: 90s
         optional: true
-    - available: {of: [workloads], within: 90s, optional: true, advisory: true}
+    - available: {of: [workloads, services, load-balancers], within: 90s, optional: true, advisory: true}
     # See failover/control-plane.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
@@ -30,7 +30,7 @@ spec:
           node-ports, volumes, ingress]
         within: 150s
         optional: true
-    - recovers: {of: [workloads], within: 150s, optional: true, advisory: true}
+    - recovers: {of: [workloads, services, load-balancers], within: 150s, optional: true, advisory: true}
   variants:
     - name: default
       steps:

@@ -109,7 +109,7 @@ async fn the_preview_equals_the_run() {
             inventory.workloads.insert("StatefulSet shop/db".into(), database(&some(0.3)));
             inventory.budgets.insert(
                 "PodDisruptionBudget shop/web".into(),
-                DisruptionBudget { allowed: 0, nodes: some(0.2) },
+                DisruptionBudget { allowed: 0, nodes: some(0.2), ..DisruptionBudget::default() },
             );
         };
         let (planned, results) = preview_and_run(&shop, &plan, seed, fill).await;

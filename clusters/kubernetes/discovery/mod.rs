@@ -3,5 +3,8 @@
 
 pub mod extensions;
 pub mod inventory;
+pub mod listing;
 mod own_host;
+pub mod pod;
+pub mod pod_index;
 pub mod workloads;

@@ -8,7 +8,7 @@ use std::{
 use k8s_openapi::api::core::v1::Node;
 use recoup_model::cluster::topology::Fingerprint;
 
-use super::workloads::Pod;
+use super::pod::Pod;
 use crate::{
     kubernetes::objects::{pods::OWN_POD, states::name},
     proc_stat::has_own_kernel,

@@ -1,150 +1,23 @@
-//! Groups pods by the workload that owns them. Only the few fields that matter are parsed, because a cluster may have
-//! thousands of pods.
+//! Groups pods by the workload that owns them.
 
-use std::{collections::BTreeMap, time::Duration};
+use recoup_model::cluster::workloads::{Workload, Workloads};
 
-use recoup_model::cluster::{
-    observation::Failure,
-    workloads::{Owner, Replica, Workload, Workloads},
-};
-use serde::Deserialize;
-
-use crate::kubernetes::{client::api::Server, workload::names::NAMESPACE};
+use super::pod::Pod;
+use crate::kubernetes::workload::names::NAMESPACE;
 
 /// The path of all pods.
 pub const ALL_PODS: &str = "/api/v1/pods";
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub struct Pod {
-    metadata: Metadata,
-    spec: Spec,
-    status: Status,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Metadata {
-    name: String,
-    namespace: String,
-    labels: BTreeMap<String, String>,
-    owner_references: Vec<OwnerReference>,
-    deletion_timestamp: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct OwnerReference {
-    kind: String,
-    name: String,
-    controller: bool,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Spec {
-    node_name: String,
-    priority_class_name: String,
-    restart_policy: Option<String>,
-    containers: Vec<Container>,
-    volumes: Vec<Volume>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Container {
-    name: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Volume {
-    persistent_volume_claim: Option<PvcReference>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PvcReference {
-    claim_name: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Status {
-    phase: String,
-    conditions: Vec<Condition>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    r#type: String,
-    status: String,
-}
 
 /// Whether a namespace is one of recoup's.
 pub fn is_own(namespace: &str) -> bool {
     namespace.strip_prefix(NAMESPACE).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
-impl Pod {
-    /// The owner of the pod's workload, with the workload's kind and name.
-    fn workload(&self) -> (Owner, &str, &str) {
-        let Metadata { name, labels, owner_references, .. } = &self.metadata;
-        let Some(owner) = owner_references.iter().find(|owner| owner.controller) else {
-            return (Owner::Nobody, "Pod", name);
-        };
-        let deployment: Option<&str> = (labels.get("pod-template-hash"))
-            .and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-'));
-        match (&*owner.kind, deployment) {
-            ("Node", _) => (Owner::Kubelet, "Pod", name),
-            ("DaemonSet", _) => (Owner::DaemonSet, &owner.kind, &owner.name),
-            ("ReplicaSet", Some(name)) => (Owner::Controller, "Deployment", name),
-            _ => (Owner::Controller, &owner.kind, &owner.name),
-        }
-    }
-
-    /// `None` if the pod has no node, has terminated or is being deleted.
-    pub fn replica(&self) -> Option<Replica> {
-        let Pod { metadata, spec, status } = self;
-        let has_ended: bool =
-            metadata.deletion_timestamp.is_some() || ["Failed", "Succeeded"].contains(&&*status.phase);
-        (!has_ended && !spec.node_name.is_empty()).then(|| Replica {
-            name: metadata.name.clone(),
-            node: spec.node_name.clone(),
-            is_ready: status.conditions.iter().any(|found| found.r#type == "Ready" && found.status == "True"),
-        })
-    }
-
-    pub fn namespace(&self) -> &str {
-        &self.metadata.namespace
-    }
-
-    pub fn labels(&self) -> &BTreeMap<String, String> {
-        &self.metadata.labels
-    }
-}
-
-/// Lists the [maintained](Workload::is_maintained) workloads of the pods at these paths.
-pub async fn list(server: &Server, paths: &[String], limit: Duration) -> Result<Workloads, Failure> {
-    let mut pods: Vec<Pod> = Vec::new();
-    for path in paths {
-        pods.extend(server.list::<Pod>(path, limit).await?);
-    }
-    Ok(maintained(&pods))
-}
-
-fn maintained(pods: &[Pod]) -> Workloads {
-    group(pods).into_iter().filter(|(_, workload)| workload.is_maintained()).collect()
-}
-
 /// The workloads of all pods except recoup's own.
-pub fn group(pods: &[Pod]) -> Workloads {
+pub fn group<'p>(pods: impl IntoIterator<Item = &'p Pod>) -> Workloads {
     let mut all = Workloads::new();
-    for pod @ Pod { metadata, spec, .. } in pods.iter().filter(|pod| !is_own(pod.namespace())) {
-        let (owner, kind, name) = pod.workload();
-        let completes: bool = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always");
-        let key: String = format!("{kind} {}/{name}", metadata.namespace);
+    for pod @ Pod { metadata, spec, .. } in pods.into_iter().filter(|pod| !is_own(pod.namespace())) {
+        let (owner, completes, key) = (pod.workload().0, pod.completes(), pod.workload_name());
         // An operator may own both servers and pods that run once.
         if completes && all.get(&key).is_some_and(|known: &Workload| !known.completes) {
             continue;
@@ -159,8 +32,10 @@ pub fn group(pods: &[Pod]) -> Workloads {
             metadata.namespace == "kube-system" || spec.priority_class_name.starts_with("system-");
         workload.is_provisioner =
             spec.containers.iter().any(|container| container.name.ends_with("provisioner"));
-        let pvcs = spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        workload.pvcs.extend(pvcs.map(|pvc| pvc.claim_name.clone()));
+        workload.pvcs.extend(pod.pvcs().cloned());
+        workload
+            .unscheduled
+            .extend((pod.is_active() && spec.node_name.is_empty()).then(|| metadata.name.clone()));
         workload.pods.extend(pod.replica());
     }
     all
@@ -182,7 +57,7 @@ pub fn example(pods: &[&str]) -> Workloads {
         }))
         .unwrap()
     });
-    maintained(&Vec::from_iter(pods))
+    group(&Vec::from_iter(pods)).into_iter().filter(|(_, workload)| workload.is_maintained()).collect()
 }
 
 #[cfg(test)]

@@ -8,11 +8,12 @@ use std::{
 use futures::{FutureExt, StreamExt as _, future::join_all, stream};
 use recoup_model::{
     cluster::{
-        configuration::Certificate,
+        configuration::{Certificate, names::NODE_GRACE},
+        forecast::Forecast,
         membership::ListedMember,
         observation::{Failure, FailureClass, LEASES, holder_node},
         topology::{Node, NodeRole},
-        workloads::{Replica, Workloads},
+        workloads::{DisruptionBudget, Replica, Workloads},
     },
     humanize,
 };
@@ -30,8 +31,10 @@ use crate::{
         client::{api::REQUEST_TIMEOUT, lists::retried},
         discovery::{
             extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
-            workloads::{self, ALL_PODS},
+            inventory,
+            listing::Listing,
         },
+        forecast::{OtherObjects, forecast},
         host::BalancerFile,
         objects::{
             json::{items, text},
@@ -49,6 +52,8 @@ use crate::{
 
 /// The timeout for reading one node.
 const HOST_LIMIT: Duration = Duration::from_secs(8);
+/// The default of `--node-monitor-grace-period`.
+const DEFAULT_GRACE: Duration = Duration::from_secs(50);
 /// The number of concurrent reads of one type of object, which API Priority and Fairness admits for any user.
 const PARALLEL_READS: usize = 8;
 /// The maximum number of nodes whose files are read. Control plane nodes come first.
@@ -82,7 +87,10 @@ pub(super) struct Facts {
     pub extensions: Vec<Extension>,
     /// The ready endpoints of the Services of DNS, the ingress controller and the extensions.
     pub backends: BTreeMap<Key, Vec<Replica>>,
+    /// The [maintained](recoup_model::cluster::workloads::Workload::is_maintained) workloads.
     pub workloads: Workloads,
+    pub budgets: BTreeMap<String, DisruptionBudget>,
+    pub forecasts: Vec<Forecast>,
     /// The nodes that are not Ready.
     pub unready_nodes: Vec<String>,
     /// The node that holds each component's Lease.
@@ -149,6 +157,7 @@ impl Facts {
         };
         facts.read_objects(cluster).await;
         facts.read_offerings(cluster).await;
+        facts.read_workloads(cluster).await;
         facts.read_references(cluster).await;
         facts.read_hosts(cluster).await;
         if cluster.members.is_empty() {
@@ -185,17 +194,13 @@ impl Facts {
     }
 
     async fn read_objects(&mut self, cluster: &KubernetesCluster) {
-        let (pods, endpoints, service, dns, nodes, (leases, all_leases)) = tokio::join!(
+        let (pods, endpoints, service, dns, (leases, all_leases)) = tokio::join!(
             retried(|| cluster.api.lb.list::<Value>(pods_in("kube-system"), REQUEST_TIMEOUT)),
             get(cluster, "/api/v1/namespaces/default/endpoints/kubernetes"),
             get(cluster, "/api/v1/namespaces/default/services/kubernetes"),
             get(cluster, "/api/v1/namespaces/kube-system/services?labelSelector=k8s-app%3Dkube-dns"),
-            retried(|| cluster.list_nodes()),
             get_all(cluster, LEASES.map(|component| (component, lease_path(component))).to_vec()),
         );
-        let nodes = self.or_note("the nodes", nodes);
-        self.unready_nodes =
-            nodes.iter().map(node_state).filter(|node| node.ready != "True").map(|node| node.name).collect();
         self.or_note("the Leases of the control plane", all_leases);
         for (component, lease) in leases {
             self.leaders
@@ -217,12 +222,10 @@ impl Facts {
 
     async fn read_offerings(&mut self, cluster: &KubernetesCluster) {
         let lb = &cluster.api.lb;
-        let all_pods = [ALL_PODS.to_owned()];
-        let (apis, admission, conversion, workloads, ingress) = tokio::join!(
+        let (apis, admission, conversion, ingress) = tokio::join!(
             retried(|| aggregated_apis(lb)),
             retried(|| admission_webhooks(lb)),
             retried(|| conversion_webhooks(lb)),
-            retried(|| workloads::list(lb, &all_pods, REQUEST_TIMEOUT)),
             ingress_services(cluster),
         );
         for (what, found) in [
@@ -233,8 +236,33 @@ impl Facts {
             let found: Vec<Extension> = self.or_note(what, found.or_else(none_if_unserved));
             self.extensions.extend(found);
         }
-        self.workloads = self.or_note("the placement of add-ons", workloads.or_else(none_if_unserved));
         self.ingress_services = self.or_note("the ingress controller", ingress);
+    }
+
+    /// Reads the nodes and the workloads, and makes the forecast.
+    async fn read_workloads(&mut self, cluster: &KubernetesCluster) {
+        let lb = &cluster.api.lb;
+        let (nodes, listing, (others, failed)) =
+            tokio::join!(retried(|| cluster.list_nodes()), Listing::read(lb), OtherObjects::read(lb));
+        if let (Ok(nodes), Ok(listing)) = (&nodes, &listing) {
+            *cluster.observer.inspected.lock().await = inventory::of(cluster, nodes, listing).ok();
+            let grace: Option<Duration> =
+                cluster.configuration.settings.get(NODE_GRACE).map(|setting| setting.most().0);
+            self.forecasts = forecast(listing, nodes, &others, grace.unwrap_or(DEFAULT_GRACE));
+        }
+        let nodes = self.or_note("the nodes", nodes);
+        self.unready_nodes =
+            nodes.iter().map(node_state).filter(|node| node.ready != "True").map(|node| node.name).collect();
+        let Listing { workloads, budgets, incomplete, .. } = self.or_note("the placement of pods", listing);
+        self.workloads = workloads.into_iter().filter(|(_, workload)| workload.is_maintained()).collect();
+        self.budgets = budgets;
+        for (what, failure) in incomplete
+            .map(|failure| ("the workloads and PodDisruptionBudgets", failure))
+            .into_iter()
+            .chain(failed)
+        {
+            self.or_note::<()>(what, Err(failure));
+        }
     }
 
     /// Reads the ConfigMaps and EndpointSlices that the other objects refer to.

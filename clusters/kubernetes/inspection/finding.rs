@@ -1,6 +1,6 @@
 //! What a rule has found, and how findings with one cause become one risk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use recoup_model::{
     cluster::{
@@ -93,13 +93,15 @@ impl Finding {
 /// Turns findings into risks. Findings that differ only in their node become one risk.
 pub(super) fn merge(findings: Vec<Finding>, facts: &Facts) -> Vec<Risk> {
     let mut merged: Vec<Finding> = Vec::new();
+    let mut by_evidence: HashMap<String, usize> = HashMap::new();
     for found in findings {
         let is_covered =
             |known: &Finding| known.risk.rule != found.risk.rule && known.files.is_superset(&found.files);
         if !found.files.is_empty() && merged.iter().any(is_covered) {
             continue;
         }
-        match merged.iter_mut().find(|known| known.risk.evidence == found.risk.evidence) {
+        let index: usize = *by_evidence.entry(found.risk.evidence.clone()).or_insert(merged.len());
+        match merged.get_mut(index) {
             Some(known) => {
                 known.risk.nodes.extend(found.risk.nodes);
                 known.found_on.extend(found.found_on);

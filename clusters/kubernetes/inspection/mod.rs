@@ -42,6 +42,7 @@ pub async fn inspect(cluster: &KubernetesCluster) -> Inspection {
     Inspection {
         cluster: cluster.fingerprint.cluster.clone(),
         risks,
+        forecasts: facts.forecasts,
         uninspected: facts.uninspected,
         unread: facts.unread,
         unmatched: Vec::new(),

@@ -42,7 +42,7 @@ impl KubernetesCluster {
 
     /// See [`crate::Fixtures::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
-        let unbound: Vec<String> = self.release_volumes().await;
+        let unbound: Vec<String> = self.release_function_probes().await;
         let api = ObjectApi::new(&self.api.lb);
         let deadline = Instant::now() + LIMIT;
         let notes =

@@ -49,7 +49,9 @@ impl KubernetesCluster {
                 self.observer.outcomes.note(observation, &result);
                 result
             }
-            Observation::Offering { object, .. } => Box::pin(self.test_offering(object, attempt)).await,
+            Observation::Offering { function, object } => {
+                Box::pin(self.test_function(*function, object, attempt)).await
+            }
             Observation::Converge => self.converge(attempt).await,
             Observation::Schedule => self.schedule(attempt).await,
             Observation::Workload { .. }

@@ -21,6 +21,10 @@ pub struct ObserverState {
     pub(super) functions: std::sync::RwLock<Option<std::sync::Arc<super::functions::FunctionProbes>>>,
     /// How the streams of functions ended in earlier experiments.
     pub(super) outcomes: super::functions::Outcomes,
+    /// How many ready pods each workload had when the run first saw it.
+    pub(super) first_seen: super::functions::FirstSeen,
+    /// The inventory as the inspection has read it, until it is taken.
+    pub inspected: tokio::sync::Mutex<Option<recoup_model::cluster::inventory::Inventory>>,
     /// The watches of objects, which are created on first use.
     pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

@@ -253,15 +253,16 @@ impl LiveJudge {
         cluster: &Fingerprint,
     ) -> Option<(Coverage, Vec<RiskResult>)> {
         let timeline = &self.timeline;
+        let (workloads, requests) = crate::availability::losses(timeline, result);
         let coverage = Coverage {
             experiment: result.id.clone(),
             instance: self.instance.clone(),
             gaps: timeline.plan.discovery.gaps.clone(),
-            workloads: crate::availability::workload_outages(timeline),
+            workloads,
+            requests,
         };
-        let risks: Vec<RiskResult> = crate::risks::results(timeline, result, cluster);
-        (!(coverage.gaps.is_empty() && coverage.workloads.is_empty() && risks.is_empty()))
-            .then_some((coverage, risks))
+        let risks: Vec<RiskResult> = crate::risks::results(timeline, result, cluster, &coverage);
+        (!(coverage.is_empty() && risks.is_empty())).then_some((coverage, risks))
     }
 
     /// Judges the experiment from the records so far.

@@ -9,7 +9,7 @@ use recoup_model::{
     faults::Effect,
     result::coverage::OutagePhase,
     suite::Assertion,
-    time::Span,
+    time::{Offset, Span},
 };
 
 use crate::analysis::{
@@ -26,6 +26,8 @@ pub(crate) struct StreamOutage {
     pub node: Option<String>,
     /// The add-on, aggregated API or webhook that the stream tests.
     pub object: Option<String>,
+    /// The start of the phase, from which the duration counts.
+    pub from: Offset,
     pub duration: Span,
     pub recovered: bool,
 }
@@ -36,13 +38,13 @@ pub(crate) fn triggered_on<'r>(risk: &'r Risk, timeline: &Timeline) -> Vec<&'r S
         matches!(effect, Effect::Ends { .. } | Effect::StaysDown { .. }) && effect.hits(component)
     };
     let triggers = |effect: &Effect| match &risk.trigger {
-        RiskTrigger::NodeLoss(_) | RiskTrigger::ZoneLoss => effect.takes_node(),
+        RiskTrigger::NodeLoss(_) | RiskTrigger::ZoneLoss | RiskTrigger::Forecast(_) => effect.takes_node(),
         RiskTrigger::ApiServerLoss(_) => effect.hits("kube-apiserver") || effect.hits("etcd"),
         RiskTrigger::EtcdMemberLoss => effect.hits("etcd") && !effect.takes_node(),
         RiskTrigger::Boot => *effect == Effect::NodeStops,
         RiskTrigger::Restart(component) => *effect == Effect::NodeStops || ends(effect, component),
         RiskTrigger::Crash(component) => ends(effect, component),
-        RiskTrigger::Takeover(_) | RiskTrigger::Unknown => false,
+        RiskTrigger::Takeover(_) | RiskTrigger::Drain | RiskTrigger::Unknown => false,
     };
     // Nothing is required while a step with `afterStep` is in effect, so it tests the node's return but not its loss.
     let is_too_brief = |number: u32| {
@@ -104,4 +106,10 @@ pub(crate) fn predicts(risk: &Risk, nodes: &[&String], outage: &StreamOutage) ->
 pub(crate) fn accepting<'t>(timeline: &'t Timeline, outage: &StreamOutage) -> Option<&'t Risk> {
     let mut accepted = timeline.plan.risks.iter().filter(|risk| risk.accepted.is_some());
     accepted.find(|risk| predicts(risk, &triggered_on(risk, timeline), outage))
+}
+
+/// The forecast for a workload, if the experiment has taken one of its nodes away.
+pub(crate) fn forecast_for<'t>(timeline: &'t Timeline, workload: &str) -> Option<&'t Risk> {
+    let mut own = timeline.plan.risks.iter().filter(|risk| risk.is_forecast() && risk.object == workload);
+    own.find(|risk| !triggered_on(risk, timeline).is_empty())
 }

@@ -1,17 +1,20 @@
 //! Tests the cluster's risks. Each risk says which event on which nodes should break which functions.
 
+use std::time::Duration;
+
 use recoup_model::{
     cluster::{
+        forecast::Fate,
         function::ClusterFunction,
         risk::{Risk, RiskTrigger},
         topology::Fingerprint,
     },
     result::{
         ExperimentResult, ReasonKind, SuggestedFix, Verdict,
-        coverage::{FunctionOutage, OutagePhase, RiskResult},
+        coverage::{Coverage, FunctionOutage, OutagePhase, RiskResult},
     },
     suite::Assertion,
-    time::Span,
+    time::{Offset, Span},
 };
 
 use crate::{
@@ -19,6 +22,9 @@ use crate::{
     availability,
     risk_prediction::{StreamOutage, applies_in, predicts, triggered_on},
 };
+
+/// The precision of a workload's outage.
+const SAMPLING: Duration = Duration::from_secs(5);
 
 /// The outages that have failed the experiment, and those that are accepted.
 fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> {
@@ -40,7 +46,15 @@ fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> 
             _ => continue,
         };
         if !all.iter().any(|known| known.phase == phase) {
-            all.push(StreamOutage { function, phase, node: None, object: None, duration, recovered: false });
+            all.push(StreamOutage {
+                function,
+                phase,
+                node: None,
+                object: None,
+                from: timeline.baseline_end(),
+                duration,
+                recovered: false,
+            });
         }
     }
     all
@@ -94,7 +108,7 @@ fn candidates(timeline: &Timeline) -> Vec<Risk> {
         fix: "Make the settings that the node applies at boot match those that worked".to_owned(),
         ..Risk::default()
     });
-    timeline.plan.risks.iter().cloned().chain(after_boot).collect()
+    timeline.plan.risks.iter().filter(|risk| !risk.is_forecast()).cloned().chain(after_boot).collect()
 }
 
 /// Whether the outage can be a consequence of `cause`.
@@ -155,7 +169,9 @@ fn attribute(timeline: &Timeline, result: &ExperimentResult) -> Vec<(Risk, Vec<S
         let mut flags = is_explained.into_iter();
         open.retain(|_| flags.next() == Some(false));
     }
-    risks.sort_by_key(|(_, caused)| caused.iter().map(|outage| outage.function.severity_rank()).min());
+    risks.sort_by_key(|(_, caused)| {
+        caused.iter().map(|outage| outage.function.properties().severity_rank).min()
+    });
     risks
 }
 
@@ -176,13 +192,65 @@ pub(crate) fn causes(timeline: &Timeline, result: &ExperimentResult) -> Vec<Sugg
     confirmed.map(fix).collect()
 }
 
+/// Confirms a forecast if its workload had an outage. A workload that returns without its node refutes a forecast that
+/// says otherwise.
+fn of_forecast(
+    timeline: &Timeline,
+    result: &ExperimentResult,
+    risk: &Risk,
+    cluster: &Fingerprint,
+    coverage: &Coverage,
+) -> Option<RiskResult> {
+    let RiskTrigger::Forecast(fate) = risk.trigger else { return None };
+    let tested_on: Vec<String> = triggered_on(risk, timeline).into_iter().cloned().collect();
+    let function: ClusterFunction =
+        if fate == Fate::PartlyDown { ClusterFunction::Services } else { ClusterFunction::Workloads };
+    let is_judged: bool = result.assertions.iter().any(|assertion| {
+        assertion.kind() == ReasonKind::Available
+            && assertion.function() == Some(function)
+            && assertion.verdict != Verdict::Skipped
+    });
+    let has_stream: bool = fate != Fate::PartlyDown
+        || timeline.plan.discovery.backends.iter().any(|backend| backend.workload == risk.object);
+    let undo: Offset =
+        timeline.first_undo().ok().filter(|_| is_judged && has_stream && !tested_on.is_empty())?;
+    let of_pods = coverage.workloads.iter().map(|outage| (&outage.object, outage.from, outage.duration));
+    let of_requests = coverage
+        .requests
+        .iter()
+        .filter(|_| fate == Fate::PartlyDown)
+        .map(|loss| (&loss.workload, loss.from, loss.duration));
+    let own = of_pods
+        .chain(of_requests)
+        .filter(|(object, from, duration)| **object == risk.object && *from < undo && !duration.0.is_zero());
+    let outage = own.max_by_key(|(.., duration)| *duration).map(|(_, from, duration)| FunctionOutage {
+        experiment: result.id.clone(),
+        function,
+        phase: OutagePhase::DuringFault,
+        duration: duration.min(Span(undo.since(from))),
+        recovered: from.plus(duration.0 + SAMPLING) < undo,
+    });
+    let outages = outage.filter(|outage| !outage.recovered || matches!(fate, Fate::Moves(_) | Fate::Unknown));
+    Some(RiskResult {
+        tested_on,
+        outages: outages.into_iter().collect(),
+        ..RiskResult::untested(risk, cluster)
+    })
+}
+
 /// What the experiment shows about each risk whose event it has caused.
 pub(crate) fn results(
     timeline: &Timeline,
     result: &ExperimentResult,
     cluster: &Fingerprint,
+    coverage: &Coverage,
 ) -> Vec<RiskResult> {
     let mut all: Vec<RiskResult> = Vec::new();
+    for risk in &timeline.plan.risks {
+        of_forecast(timeline, result, risk, cluster, coverage)
+            .into_iter()
+            .for_each(|tested| tested.add_to(&mut all));
+    }
     for (risk, mut caused) in attribute(timeline, result) {
         let nodes: Vec<String> = triggered_on(&risk, timeline).into_iter().cloned().collect();
         if nodes.is_empty() || (caused.is_empty() && !timeline.plan.risks.contains(&risk)) {

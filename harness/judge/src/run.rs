@@ -258,7 +258,7 @@ impl ResultCollector {
 fn add_coverage(run: &mut RunResult, coverage: Coverage, risks: Vec<RiskResult>) {
     risks.into_iter().for_each(|risk| risk.add_to(&mut run.risks));
     run.coverage.retain(|earlier| earlier.experiment != coverage.experiment);
-    if !(coverage.gaps.is_empty() && coverage.workloads.is_empty()) {
+    if !coverage.is_empty() {
         run.coverage.push(coverage);
     }
 }

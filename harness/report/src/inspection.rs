@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
-    cluster::risk::{Inspection, Risk},
+    cluster::risk::Inspection,
     humanize::count,
     result::{
         RunResult,
@@ -28,6 +28,9 @@ fn status(result: &RiskResult) -> String {
             describe_outages(&result.outages, |experiment, _| format!("in {experiment}")).join("; ")
         }
         RiskStatus::NotTested => result.why_untested(),
+        RiskStatus::NotConfirmed if result.risk.is_forecast() => {
+            format!("the workload served despite {}", result.risk.event_on(&result.tested_on))
+        }
         RiskStatus::NotConfirmed => {
             format!("{} broke nothing that the risk predicts", result.risk.event_on(&result.tested_on))
         }
@@ -69,10 +72,10 @@ pub fn inspection_lines(inspection: &Inspection) -> Vec<String> {
     std::iter::once(summary).chain(uninspected(inspection)).collect()
 }
 
-/// An inspection without a run: each risk with its hypothesis.
+/// An inspection without a run: each risk with its hypothesis, except for the [forecasts](crate::forecast_text).
 pub fn inspection_text(inspection: &Inspection) -> String {
     let mut lines: Vec<String> = inspection_lines(inspection);
-    let risks = inspection.risks.iter().map(|risk| {
+    let risks = inspection.risks.iter().filter(|risk| !risk.is_forecast()).map(|risk| {
         let hypothesis: String =
             risk.hypothesis().map(|text| format!("Hypothesis: {text}. ")).unwrap_or_default();
         format!("risk: {risk}\n{}", wrap_at(&(hypothesis + &identity(risk)), "      ", WIDTH).trim_end())
@@ -82,9 +85,9 @@ pub fn inspection_text(inspection: &Inspection) -> String {
 }
 
 /// The entries of the risks that the availability table does not list, and for which `is_shown` is true.
-fn risks(run: &RunResult, is_shown: impl Fn(&Risk) -> bool) -> Vec<String> {
+fn risks(run: &RunResult, is_shown: impl Fn(&RiskResult) -> bool) -> Vec<String> {
     let mut shown: Vec<&RiskResult> =
-        run.risks.iter().filter(|result| is_shown(&result.risk) && !lists(run, result)).collect();
+        run.risks.iter().filter(|result| is_shown(result) && !lists(run, result)).collect();
     shown.sort_by_key(|result| result.status);
     let mut seen: BTreeSet<String> = BTreeSet::new();
     shown.into_iter().map(entry).filter(|entry| seen.insert(entry.clone())).collect()
@@ -96,11 +99,13 @@ fn entries(run: &RunResult) -> Vec<String> {
     risks(run, |_| true).into_iter().chain(unread).collect()
 }
 
-/// The risks that are not already printed as the cause of a failure.
+/// The risks that are not already printed as the cause of a failure. Of the forecasts, only the refuted ones are news.
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
     let printed: BTreeSet<&String> =
         run.experiments.iter().flat_map(|result| &result.cures).map(|fix| &fix.outage).collect();
-    let mut entries: Vec<String> = risks(run, |risk| !printed.contains(&risk.evidence));
+    let mut entries: Vec<String> = risks(run, |RiskResult { risk, status, .. }| {
+        !printed.contains(&risk.evidence) && (!risk.is_forecast() || *status == RiskStatus::NotConfirmed)
+    });
     entries.extend(BTreeSet::from_iter(run.inspections.iter().flat_map(unmatched)));
     section("", entries.iter().map(|entry| wrap_at(entry, "      ", width).trim_start().to_owned()), "\n")
 }
@@ -131,7 +136,10 @@ pub(crate) fn junit(run: &RunResult) -> Option<TestSuite> {
     for result @ RiskResult { risk, cluster, .. } in &run.risks {
         let mut status: TestCaseStatus = match (result.status, &risk.accepted) {
             (RiskStatus::NotConfirmed, _) => TestCaseStatus::success(),
-            (RiskStatus::Confirmed, None) => TestCaseStatus::non_success(NonSuccessKind::Failure),
+            // The outage of a workload fails its experiment, if it fails anything.
+            (RiskStatus::Confirmed, None) if !risk.is_forecast() => {
+                TestCaseStatus::non_success(NonSuccessKind::Failure)
+            }
             _ => TestCaseStatus::skipped(),
         };
         status.set_message(entry(result));

@@ -8,7 +8,7 @@ use recoup_model::{
     },
     result::{
         FaultWindow, ReasonKind, RunResult, Verdict,
-        coverage::{FunctionOutage, OutagePhase, RiskResult},
+        coverage::{Coverage, FunctionOutage, OutagePhase, RequestLoss, RiskResult, WorkloadOutage},
     },
     time::Span,
 };
@@ -31,8 +31,7 @@ pub fn failover(failed: &[&str]) -> RunResult {
                 to: Some(at(70.0)),
                 evidence: Vec::new(),
             }];
-            for name in ClusterFunction::CORE
-                .iter()
+            for name in ClusterFunction::core()
                 .flat_map(|function| ["available", "recovers"].map(|key| format!("{key} {}", function.key())))
                 .filter(|name| name != "available rejoin")
             {
@@ -63,7 +62,7 @@ fn expect(run: &RunResult, texts: &[&str]) {
         recoup_report::summary(run),
         recoup_report::html(run),
     ] {
-        let report = report.replace('\n', " ");
+        let report = Vec::from_iter(report.split_whitespace()).join(" ");
         assert!(texts.iter().all(|text| report.contains(text)), "{texts:?}\n{report}");
     }
 }
@@ -260,4 +259,55 @@ fn a_function_that_fails_without_any_control_plane_node_is_named_once() {
         (run.experiments[number].id, run.experiments[number].faults) = (id, faults);
     }
     expect(&run, &["Not highly available: DNS fails whichever control plane node is lost."]);
+}
+
+#[test]
+fn the_applications_and_the_control_plane_have_separate_verdicts() {
+    let with = |verdict: Verdict| {
+        let mut run = failover(&[]);
+        let result = run.experiments.last_mut().unwrap();
+        let assertion = checked("recovers workloads", verdict, "detail", None);
+        let failed = verdict == Verdict::Fail;
+        failed.then(|| result.add(assertion.reason()));
+        result.assertions.push(assertion);
+        let outage = WorkloadOutage {
+            object: "Deployment shop/cart".into(),
+            missing: 1,
+            why: Some("no image".into()),
+            failed,
+            ..WorkloadOutage::default()
+        };
+        let loss = RequestLoss {
+            object: "Service shop/web".into(),
+            workload: "Deployment shop/web".into(),
+            from: at(10.0),
+            phase: OutagePhase::DuringFault,
+            duration: Span::seconds(50),
+            percent: 57,
+            forecast: None,
+            failed: false,
+        };
+        run.coverage = vec![Coverage {
+            experiment: result.id.clone(),
+            workloads: Vec::from_iter(failed.then_some(outage)),
+            requests: vec![loss],
+            ..Coverage::default()
+        }];
+        run
+    };
+    let loss = "Service shop/web lost 57 % of its requests for 50 s without worker.";
+    expect(&with(Verdict::Pass), &["Highly available:", loss]);
+    expect(
+        &with(Verdict::Fail),
+        &[
+            "Not highly available: Deployment shop/cart did not",
+            "The control plane is highly available",
+            "never got back 1 replica after worker returned. No image.",
+            loss,
+        ],
+    );
+    expect(
+        &with(Verdict::Inconclusive),
+        &["High availability is not confirmed: the result for the applications"],
+    );
 }

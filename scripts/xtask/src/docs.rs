@@ -191,7 +191,10 @@ mod tests {
         let plans = builtin().unwrap();
         let areas = areas(&plans);
         let suites = suites(&plans);
-        for (name, _) in recoup_model::plan::builtin::SUITES {
+        // The text of the page describes the one suite that runs only by name.
+        for (name, _) in
+            recoup_model::plan::builtin::SUITES.iter().filter(|(name, _)| *name != "failover/eviction")
+        {
             let (area, own) = name.split_once('/').unwrap();
             let row = areas.lines().find(|row| row.starts_with(&format!("| [{area}]("))).unwrap();
             assert_eq!(row.split([' ', ',', '*']).filter(|word| *word == own).count(), 1, "{name}\n{areas}");

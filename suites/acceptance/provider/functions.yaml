@@ -21,7 +21,7 @@ spec:
           node-ports, volumes, ingress]
         within: 2m
         optional: true
-    - recovers: {of: [workloads], within: 2m, optional: true, advisory: true}
+    - recovers: {of: [workloads, services, load-balancers], within: 2m, optional: true, advisory: true}
   expects:
     # The vendor decides which of the hidden components restart.
     - leaseMoves: any

@@ -2,6 +2,7 @@
 //! and run `cargo xtask docs`.
 
 mod api_endpoints;
+mod blocked_drain;
 mod changed_file;
 mod etcd_peers;
 mod etcd_quorum;
@@ -27,6 +28,7 @@ mod unit_disabled;
 mod unit_stays_down;
 mod volatile_storage;
 mod webhook_deadlock;
+mod workload_outage;
 
 use super::{facts::Facts, finding::Finding};
 
@@ -44,7 +46,7 @@ pub struct RiskRule {
 }
 
 /// All rules. If two rules report the same file, only the first one counts.
-pub static RISK_RULES: [RiskRule; 25] = [
+pub static RISK_RULES: [RiskRule; 28] = [
     single_api_server::RULE,
     single_etcd_member::RULE,
     api_endpoints::RULE,
@@ -70,4 +72,7 @@ pub static RISK_RULES: [RiskRule; 25] = [
     expired_certificate::RULE,
     nodes_differ::RULE,
     changed_file::RULE,
+    workload_outage::RULE,
+    workload_outage::ZONE_RULE,
+    blocked_drain::RULE,
 ];

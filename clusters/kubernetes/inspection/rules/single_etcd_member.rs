@@ -26,7 +26,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
                     "kube-apiserver on {NODES} uses only {list}, the etcd member of {} (--{flag})",
                     member.name
                 );
-                let trigger = RiskTrigger::ApiServerLoss(ClusterFunction::CORE.to_vec());
+                let trigger = RiskTrigger::ApiServerLoss(ClusterFunction::core().collect());
                 let fix = "List the local member, or all members";
                 found.push(
                     Finding::new("kube-apiserver", trigger, [&member.name], evidence, fix).on(&node.name),

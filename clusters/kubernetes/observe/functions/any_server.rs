@@ -47,7 +47,7 @@ impl AnyServer {
 }
 
 /// The requests of one attempt, which share a deadline.
-pub(super) struct AttemptApi {
+pub struct AttemptApi {
     servers: Arc<AnyServer>,
     timeout: Duration,
     deadline: Instant,

@@ -2,51 +2,37 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
-use futures::future::select_ok;
 use k8s_openapi::api::apps::v1::DaemonSet;
-use recoup_model::{
-    cluster::observation::{Conn, Failure, FailureClass},
-    humanize,
-    suite::Routing,
-};
-use serde_json::{Value, json};
+use recoup_model::cluster::observation::{Conn, Failure};
+use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            api::REQUEST_TIMEOUT,
-            failure::observer,
-            http::{Call, parse},
-        },
-        objects::{
-            json::{items, text},
-            states::is_on_all_nodes,
-            waiting::wait_for,
-        },
-        observe::{addresses::Reader, last_known::LastKnown, sender_client::Identity, wait::READ_TIMEOUT},
-        state::{KubernetesCluster, parse_address},
-        workload::{
-            manifests,
-            names::{CLIENT, apps, core},
-        },
+use crate::kubernetes::{
+    client::{api::REQUEST_TIMEOUT, failure::observer, http::Call},
+    objects::{
+        json::{items, text},
+        states::is_on_all_nodes,
+        waiting::wait_for,
+    },
+    observe::{addresses::Reader, last_known::LastKnown, wait::READ_TIMEOUT},
+    state::{KubernetesCluster, parse_address},
+    workload::{
+        manifests,
+        names::{CLIENT, apps, core},
     },
 };
 
 /// How long the pods may take to start. Their image is already on the nodes.
-const START_LIMIT: Duration = Duration::from_secs(40);
+pub(super) const START_LIMIT: Duration = Duration::from_secs(40);
 /// How often the pods' addresses are read again. A reboot changes them.
 const REFRESH: Duration = Duration::from_secs(3);
-/// The number of other nodes that one attempt contacts. One of them may be off.
-const PEERS: usize = 2;
 /// The Service with a node port for the echo pods.
-const NODE_PORT: &str = "node-port";
+pub(super) const NODE_PORT: &str = "node-port";
 
 /// The name and the address of each running pod, by node.
-type Pods = BTreeMap<String, (String, SocketAddr)>;
+pub(super) type Pods = BTreeMap<String, (String, SocketAddr)>;
 
-pub(super) struct ClientPods {
+pub struct ClientPods {
     reader: Arc<Reader>,
     known: LastKnown<Arc<Pods>>,
 }
@@ -114,7 +100,8 @@ impl ClientPods {
         }
     }
 
-    fn pods(&self) -> Arc<Pods> {
+    /// The running pods.
+    pub fn pods(&self) -> Arc<Pods> {
         self.known.refresh(REFRESH, || list(Arc::clone(&self.reader)));
         self.known.get()
     }
@@ -124,53 +111,4 @@ impl ClientPods {
         let name: Option<String> = self.pods().get(node).map(|(name, _)| name.clone());
         name.ok_or_else(|| observer(format!("{node} has no client pod")))
     }
-
-    /// Succeeds if the pod on `node` reaches the pod of another node.
-    pub async fn reach_other_node(
-        &self,
-        cluster: &KubernetesCluster,
-        node: &str,
-        attempt: Attempt,
-    ) -> Result<(), Failure> {
-        let pods: Arc<Pods> = self.pods();
-        let others: Vec<(&String, &(String, SocketAddr))> =
-            pods.iter().filter(|(other, _)| *other != node).collect();
-        if others.is_empty() {
-            return Err(observer("no other node has a client pod"));
-        }
-        let from = cluster.sender_pod_of(node)?;
-        let peers =
-            others.iter().cycle().skip(attempt.number as usize % others.len()).take(PEERS.min(others.len()));
-        let mut requests = Vec::new();
-        for &(_, (name, address)) in peers.clone() {
-            requests.push(Box::pin(async move {
-                let query = format!("{}&required=true", fetch_query(*address));
-                let response = cluster.sender_pod.ask(from, &query, attempt.timeout).await?;
-                match parse::<Identity>(response.body.as_bytes()) {
-                    Ok(identity) if identity.pod == *name => Ok(()),
-                    _ => Err(Failure::new(
-                        FailureClass::Misrouted,
-                        format!("another pod responded at {address}"),
-                    )),
-                }
-            }));
-        }
-        // The last error alone could be that of a node that is off.
-        select_ok(requests).await.map(drop).map_err(|failure| {
-            let nodes: String = humanize::list(peers.map(|(peer, _)| peer));
-            Failure { message: format!("the requests to pods on {nodes}: {}", failure.message), ..failure }
-        })
-    }
-}
-
-/// Creates a Service with a node port for the echo pods, and returns the port.
-pub(super) async fn open_node_port(cluster: &KubernetesCluster) -> Result<u16, Failure> {
-    let mut service = manifests::service(NODE_PORT, Routing::Even);
-    service.object["spec"]["type"] = json!("NodePort");
-    service.apply(&cluster.api.lb, Instant::now() + START_LIMIT).await.map_err(observer)?;
-    let ports = cluster.read_service(NODE_PORT).await.map_err(observer)?.ports.unwrap_or_default();
-    ports
-        .iter()
-        .find_map(|port| u16::try_from(port.node_port?).ok())
-        .ok_or_else(|| observer("the Service got no node port"))
 }

@@ -1,26 +1,51 @@
 //! Tests aggregated APIs and webhooks through an API server, which is their only real client.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
-use serde_json::{Value, json};
+use recoup_model::cluster::observation::{Conn, FailureClass};
 
-use super::any_server::through;
-use crate::kubernetes::{
-    client::{
-        api::{REQUEST_TIMEOUT, Server},
-        failure::observer,
-        http::Call,
-    },
-    discovery::extensions::Extension,
-    objects::json::{items, text},
-    workload::names::NAMESPACE,
-};
+use super::{any_server::through, prelude::*, probe::MAX_OBJECTS};
+use crate::kubernetes::{client::http::Call, discovery::extensions::Extension, workload::names::NAMESPACE};
 
 const LIMIT: Duration = Duration::from_secs(3);
 
+/// The probes of one function's extensions, by object.
+pub(super) struct Extensions(BTreeMap<String, ExtensionProbe>);
+
+impl Extensions {
+    /// `what` names an extension, in case there is none.
+    pub async fn open(
+        opening: &mut Opening<'_>,
+        extensions: &[Extension],
+        what: &'static str,
+    ) -> Result<Extensions, Unopened> {
+        let mut probes: BTreeMap<String, ExtensionProbe> = BTreeMap::new();
+        let by_object: BTreeMap<String, &Extension> =
+            extensions.iter().map(|extension| (extension.object(), extension)).collect();
+        for (number, (object, extension)) in by_object.into_iter().enumerate() {
+            let opened: Result<ExtensionProbe, Failure> = match number < MAX_OBJECTS {
+                true => ExtensionProbe::open(&opening.cluster.api.lb, extension).await,
+                false => Err(observer(format!("recoup tests only the first {MAX_OBJECTS}"))),
+            };
+            match opened {
+                Ok(probe) => {
+                    opening.offer(&object);
+                    probes.insert(object, probe);
+                }
+                Err(failure) => opening.skip(&object, &failure),
+            }
+        }
+        if extensions.is_empty() { Err(Unopened::Absent(what)) } else { Ok(Extensions(probes)) }
+    }
+
+    pub async fn attempt(&self, tester: &Tester<'_>) -> Result<Observed, Failure> {
+        tester.select(&self.0)?.test(tester.cluster.api.in_turn(tester.attempt.number)).await?;
+        Ok(Observed::Answered)
+    }
+}
+
 /// The requests that show whether an extension works.
-pub(super) enum ExtensionProbe {
+enum ExtensionProbe {
     /// The path of an aggregated API's discovery document, which its own server sends.
     Api(String),
     /// A webhook, which must be reachable and must not fail a request.

@@ -63,7 +63,8 @@ impl Outcomes {
 /// The gap for a function, or for one of its nodes or objects, that does not work.
 pub(super) fn gap(function: ClusterFunction, subject: Option<&str>, failure: &Failure) -> FunctionGap {
     let is_denied: bool = matches!(failure.status, Some(400 | 403 | 422));
-    let state: GapState = if failure.class == FailureClass::Observer || is_denied {
+    // A NetworkPolicy or a firewall may keep recoup from an application that works.
+    let state: GapState = if failure.class == FailureClass::Observer || is_denied || function.is_of_user() {
         GapState::Unmeasurable
     } else {
         GapState::Broken
@@ -93,9 +94,13 @@ impl KubernetesCluster {
             let poll = Poll::new(Duration::from_millis(500), Duration::from_secs(1));
             return poll.retry(|| observe(0), |_| false).await.map(drop);
         }
+        // The user's applications get no bursts.
+        let is_of_user: bool =
+            observation.tested_function().is_some_and(|(function, _)| function.is_of_user());
+        let requests: u64 = if is_of_user { 1 } else { REQUESTS };
         let rounds = || async {
             for _ in 0..ROUNDS {
-                let requests: Vec<_> = (0..REQUESTS).map(observe).collect();
+                let requests: Vec<_> = (0..requests).map(observe).collect();
                 join_all(requests).await.into_iter().try_for_each(|result| result.map(drop))?;
             }
             Ok::<(), Failure>(())

@@ -1,139 +1,155 @@
-//! Follows the pods of the cluster's add-ons and of the user's workloads.
-//!
-//! Pods on a lost node stay Ready for about 50 s. The observations therefore say on which nodes the ready pods are,
-//! and the judge, which knows the faults, decides whether any of them was running.
+//! Follows the pods of the user's workloads.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use recoup_model::cluster::{
     discovery::{ExposedWorkload, Placement},
-    observation::{Failure, Observed},
-    workloads::{Workload, Workloads},
-};
-use serde_json::Value;
-use tokio::time::Instant;
-
-use super::any_server::pending;
-use crate::kubernetes::{
-    client::{
-        api::{Api, REQUEST_TIMEOUT},
-        failure::observer,
-    },
-    discovery::workloads::{self, ALL_PODS},
-    objects::json::{items, text},
-    observe::{addresses::Reader, last_known::LastKnown},
-    workload::names::pods_in,
+    workloads::{Owner, Workload, WorkloadClass, Workloads as WorkloadMap},
 };
 
-/// The shortest time between two lists of pods.
-const MIN_PERIOD: Duration = Duration::from_secs(3);
-/// In large clusters, the time between two lists grows by this much for each pod.
-const PERIOD_PER_POD: Duration = Duration::from_millis(15);
+use super::{
+    pod_feed::{self, PodFeed},
+    prelude::*,
+    unready_pods::diagnose,
+};
+use crate::kubernetes::observe::last_known::LastKnown;
 
-/// Lists pods again and again, in the background.
-struct PodFeed {
-    reader: Arc<Reader>,
-    paths: Arc<[String]>,
-    period: Duration,
-    known: LastKnown<(Instant, Arc<Workloads>)>,
-}
+/// How often recoup reads why pods are not ready.
+const DIAGNOSIS_PERIOD: Duration = Duration::from_secs(10);
+/// The maximum number of workloads for which it does that.
+const DIAGNOSED: usize = 10;
 
-impl PodFeed {
-    fn new(api: &Arc<Api>, paths: Arc<[String]>, first: Workloads) -> PodFeed {
-        let pods: usize = first.values().map(|workload| workload.pods.len().max(1)).sum();
-        let period: Duration = MIN_PERIOD.max(PERIOD_PER_POD * u32::try_from(pods).unwrap_or(u32::MAX));
-        let known = LastKnown::new((Instant::now(), Arc::new(first)));
-        PodFeed { reader: Arc::new(Reader::new(api)), paths, period, known }
-    }
+/// How many ready pods each workload had when the run first saw it.
+#[derive(Default)]
+pub struct FirstSeen(Mutex<BTreeMap<String, usize>>);
 
-    /// The workloads, unless the last list is too old.
-    fn current(&self) -> Result<Arc<Workloads>, Failure> {
-        self.known.refresh(self.period, || {
-            let (reader, paths) = (Arc::clone(&self.reader), Arc::clone(&self.paths));
-            async move {
-                let listed: Workloads =
-                    reader.ask(|server| workloads::list(server, &paths, REQUEST_TIMEOUT)).await?;
-                Ok((Instant::now(), Arc::new(listed)))
-            }
-        });
-        let (listed, workloads) = self.known.get();
-        let is_current: bool = listed.elapsed() < (self.period + REQUEST_TIMEOUT) * 2;
-        is_current.then_some(workloads).ok_or_else(|| observer("recoup cannot list the pods"))
-    }
-}
-
-/// The add-ons, each with the nodes on which it was ready before the fault.
-pub(super) struct AddOns {
-    feed: PodFeed,
-    pub before: BTreeMap<String, BTreeSet<String>>,
-}
-
-impl AddOns {
-    pub fn new(api: &Arc<Api>, all: &Workloads) -> AddOns {
-        let mut add_ons: Workloads = all.clone();
-        add_ons.retain(|_, workload| workload.is_add_on);
-        let namespaces: BTreeSet<&String> = add_ons.values().map(|workload| &workload.namespace).collect();
-        let paths: Arc<[String]> = namespaces.into_iter().map(|namespace| pods_in(namespace)).collect();
-        let before =
-            add_ons.iter().map(|(name, add_on)| (name.clone(), add_on.ready().cloned().collect())).collect();
-        AddOns { before, feed: PodFeed::new(api, paths, add_ons) }
-    }
-
-    pub fn observe(&self, object: &str) -> Result<Observed, Failure> {
-        let all: Arc<Workloads> = self.feed.current()?;
-        match all.get(object) {
-            Some(add_on) if add_on.is_per_node() => {
-                let ready: BTreeSet<&String> = add_on.ready_nodes();
-                let was_ready =
-                    |node: &&String| self.before.get(object).is_some_and(|nodes| nodes.contains(*node));
-                let nodes = add_on.pods.iter().map(|pod| &pod.node).filter(was_ready);
-                Ok(Observed::UnreadyOn(nodes.filter(|node| !ready.contains(node)).cloned().collect()))
-            }
-            Some(add_on) if add_on.ready().next().is_some() => {
-                Ok(Observed::ReadyOn(add_on.ready_nodes().into_iter().cloned().collect()))
-            }
-            _ => Err(pending(format!("{object} has no ready pod"))),
-        }
+impl FirstSeen {
+    /// Whether a workload lacks a pod that an earlier experiment has lost, and has already been judged for.
+    pub(super) fn is_degraded(&self, name: &str, workload: &Workload) -> bool {
+        let ready: usize = workload.ready().count();
+        let first: usize =
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_insert(ready);
+        ready < first.min(workload.desired.unwrap_or(workload.existing()))
     }
 }
 
 /// The workloads that are not add-ons, and had a ready pod before the fault.
-pub(super) struct UserWorkloads {
-    feed: PodFeed,
-    before: BTreeMap<String, Placement>,
+pub struct Workloads {
+    feed: Arc<PodFeed>,
+    before: BTreeMap<String, Before>,
+    /// Why the pods of each workload are not ready.
+    diagnoses: LastKnown<Arc<BTreeMap<String, String>>>,
 }
 
-impl UserWorkloads {
-    /// Returns `None` if there are no such workloads.
-    pub async fn open(api: &Arc<Api>, all: Workloads) -> Option<UserWorkloads> {
-        let watched =
-            || all.iter().filter(|(_, workload)| !workload.is_add_on && workload.ready().next().is_some());
-        watched().next()?;
-        // Without the permission, the reason for an outage is less precise.
-        let volumes: Vec<Value> =
-            api.lb.list("/api/v1/persistentvolumes", REQUEST_TIMEOUT).await.unwrap_or_default();
-        let before =
-            watched().map(|(name, workload)| (name.clone(), placement(workload, &volumes))).collect();
-        Some(UserWorkloads { before, feed: PodFeed::new(api, [ALL_PODS.to_owned()].into(), all) })
+/// A workload before the fault.
+struct Before {
+    class: WorkloadClass,
+    placement: Placement,
+    ready: usize,
+    nodes: BTreeSet<String>,
+}
+
+#[async_trait]
+impl Probe for Workloads {
+    fn permissions() -> &'static [Permission] {
+        const {
+            &[
+                pod_feed::PERMISSION,
+                Permission::list("events"),
+                Permission::list("deployments.apps"),
+                Permission::list("statefulsets.apps"),
+                Permission::list("daemonsets.apps"),
+                Permission::list("poddisruptionbudgets.policy"),
+                // The forecast also reads these.
+                Permission::list("persistentvolumes"),
+                Permission::list("resourcequotas"),
+                Permission::list("services"),
+            ]
+        }
     }
 
-    pub fn observe(&self) -> Result<Observed, Failure> {
-        let all: Arc<Workloads> = self.feed.current()?;
-        // A workload without any pod was scaled to zero or deleted, which the fault has not caused.
-        let exposed = self.before.iter().filter_map(|(object, placement)| {
-            let nodes: BTreeSet<&String> = all.get(object)?.ready_nodes();
-            let node: Option<String> = nodes.first().copied().cloned();
-            (nodes.len() <= 1).then(|| ExposedWorkload {
-                object: object.clone(),
-                node,
-                placement: *placement,
-            })
+    async fn open(opening: &mut Opening<'_>) -> Result<Self, Unopened> {
+        let cluster: &KubernetesCluster = opening.cluster;
+        let feed: Arc<PodFeed> = opening.feed().await?;
+        let mut all: WorkloadMap = feed.first.workloads.clone();
+        let is_of_user = |workload: &Workload| {
+            !workload.is_add_on && !workload.completes && workload.owner != Owner::Kubelet
+        };
+        all.retain(|_, workload| is_of_user(workload) && workload.ready().next().is_some());
+        if all.is_empty() {
+            return Err(Unopened::Absent("workload other than its add-ons"));
+        }
+        // Without the permission, the reason for an outage is less precise.
+        let volumes: Vec<Value> =
+            cluster.api.lb.list("/api/v1/persistentvolumes", REQUEST_TIMEOUT).await.unwrap_or_default();
+        let before = all.iter().map(|(name, workload)| {
+            let mut before = Before::of(workload, &volumes);
+            if !workload.is_per_node() && cluster.observer.first_seen.is_degraded(name, workload) {
+                (before.class, before.placement) = (WorkloadClass::Single, Placement::Degraded);
+            }
+            (name.clone(), before)
         });
-        Ok(Observed::Workloads(exposed.collect()))
+        Ok(Workloads { before: before.collect(), feed, diagnoses: LastKnown::new(Arc::default()) })
+    }
+
+    async fn attempt(&self, _: &Tester<'_>) -> Result<Observed, Failure> {
+        let all: Arc<WorkloadMap> = self.feed.current()?;
+        let mut exposed: Vec<ExposedWorkload> = self
+            .before
+            .iter()
+            .filter_map(|(object, before)| before.compare(object, all.get(object)?))
+            .collect();
+        let diagnoses: Arc<BTreeMap<String, String>> = self.diagnoses.get();
+        let mut incomplete: Vec<(String, BTreeSet<String>)> = Vec::new();
+        for workload in exposed.iter_mut().filter(|workload| workload.missing > 0) {
+            workload.why = diagnoses.get(&workload.object).cloned();
+            incomplete.push((workload.object.clone(), self.before[&workload.object].nodes.clone()));
+        }
+        incomplete.truncate(DIAGNOSED);
+        let reader = Arc::clone(&self.feed.reader);
+        self.diagnoses.refresh(DIAGNOSIS_PERIOD, || async move {
+            let mut found: BTreeMap<String, String> = BTreeMap::new();
+            for (object, nodes) in incomplete {
+                found.extend(diagnose(&reader, &all[&object], &nodes).await.map(|why| (object, why)));
+            }
+            Ok(Arc::new(found))
+        });
+        Ok(Observed::Workloads(exposed))
+    }
+}
+
+impl Before {
+    fn of(workload: &Workload, volumes: &[Value]) -> Before {
+        Before {
+            class: workload.class(),
+            placement: placement(workload, volumes),
+            ready: workload.ready().count(),
+            nodes: workload.ready().cloned().collect(),
+        }
+    }
+
+    /// `None` if the workload is complete and on several nodes, or was scaled to zero.
+    fn compare(&self, object: &str, now: &Workload) -> Option<ExposedWorkload> {
+        let required: usize = self.ready.min(now.desired.unwrap_or(now.existing()));
+        let is_per_node: bool = self.class == WorkloadClass::PerNode;
+        let unready_on: Vec<String> = if is_per_node { now.unready_on(&self.nodes) } else { Vec::new() };
+        let missing: usize =
+            if is_per_node { unready_on.len() } else { required.saturating_sub(now.ready().count()) };
+        let nodes: BTreeSet<&String> = now.ready_nodes();
+        (required > 0 && (missing > 0 || nodes.len() <= 1)).then(|| ExposedWorkload {
+            object: object.to_owned(),
+            node: nodes.first().copied().cloned(),
+            is_spread: nodes.len() > 1,
+            placement: self.placement,
+            class: Some(self.class),
+            missing,
+            unready_on,
+            why: None,
+        })
     }
 }
 
@@ -161,26 +177,37 @@ fn placement(workload: &Workload, volumes: &[Value]) -> Placement {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::kubernetes::{discovery::workloads::example, example::cluster};
+    use crate::kubernetes::discovery::workloads::example;
 
-    #[tokio::test]
-    async fn an_add_on_reports_where_its_pods_are_ready() {
-        let before = example(&[
-            "kube-system ReplicaSet dns-abc w1",
-            "kube-system DaemonSet cni w1",
-            "shop Cluster db w1",
-        ]);
-        let mut add_ons = AddOns::new(&cluster("http://127.0.0.1:1", false).api, &before);
-        assert_eq!(add_ons.before.len(), 2);
-        let [dns, cni] = ["Deployment kube-system/dns", "DaemonSet kube-system/cni"];
-        assert_eq!(add_ons.observe(dns), Ok(Observed::ReadyOn(vec!["w1".into()])));
-        let after = example(&["kube-system ReplicaSet dns-abc -", "kube-system DaemonSet cni -"]);
-        add_ons.feed.known = LastKnown::new((Instant::now(), Arc::new(after)));
-        assert!(add_ons.observe(dns).is_err());
-        assert_eq!(add_ons.observe(cni), Ok(Observed::UnreadyOn(vec!["w1".into()])));
+    fn web(nodes: &[&str], desired: Option<usize>) -> Workload {
+        let pods = Vec::from_iter(nodes.iter().map(|node| format!("shop StatefulSet web {node}")));
+        Workload {
+            desired,
+            ..example(&Vec::from_iter(pods.iter().map(String::as_str)))
+                .into_values()
+                .next()
+                .unwrap_or_default()
+        }
+    }
+
+    #[test]
+    fn a_replica_is_missing_unless_its_workload_was_scaled_down() {
+        let before = Before::of(&web(&["w1", "w2", "w3"], Some(3)), &[]);
+        let missing =
+            |nodes: &[&str], desired| before.compare("web", &web(nodes, desired)).map(|found| found.missing);
+        assert_eq!(missing(&["w2", "w2", "w3"], None), None);
+        assert_eq!(missing(&["-", "w2", "w3"], None), Some(1));
+        assert_eq!(missing(&["w2", "w3"], Some(3)), Some(1), "the pod cannot be created");
+        assert_eq!([missing(&["w2", "w3"], Some(2)), missing(&[], Some(0))], [None; 2]);
+    }
+
+    #[test]
+    fn only_a_loss_since_the_start_of_the_run_degrades_a_workload() {
+        let seen = FirstSeen::default();
+        assert!(!seen.is_degraded("web", &web(&["-", "w1", "w2"], Some(3))));
+        assert!(seen.is_degraded("web", &web(&["-", "-", "w2"], Some(3))));
+        assert!(!seen.is_degraded("web", &web(&["w2"], Some(1))));
     }
 
     #[test]

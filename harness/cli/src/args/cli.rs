@@ -236,6 +236,8 @@ impl Run {
     }
 }
 
+const PLAN_CONTEXT: &str =
+    "Read the cluster of this kubeconfig context, and forecast the outages of its workloads";
 const PLAN_CLUSTER: &str =
     "Predict from the settings of the kind cluster, the simulation, or the defaults (auto)";
 
@@ -438,6 +440,7 @@ pub struct List {
 
 #[derive(Debug, Args)]
 #[command(mut_arg("cluster", |option| option.env(None).help(PLAN_CLUSTER).long_help(None)), mut_arg("baseline", |option| option.env(None)))]
+#[command(mut_arg("disrupt", |option| option.visible_alias("context").help(PLAN_CONTEXT).long_help(None)))]
 #[command(after_help = "This command accepts the options of `run`, and shows what that run would do.")]
 pub struct Plan {
     #[command(flatten)]

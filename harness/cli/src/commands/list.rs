@@ -1,7 +1,7 @@
 //! `recoup list`: lists experiments.
 
 use anyhow::Result;
-use recoup_model::plan::builtin::{is_unsafe, with_unsafe};
+use recoup_model::plan::builtin::{runs_only_by_name, with_unsafe};
 use serde_json::json;
 
 use crate::{
@@ -41,7 +41,7 @@ pub fn list(args: &args::List) -> Result<()> {
         }
         text += &format!("    {}\n", join_lines(&variants[0].hypothesis));
         let incidents =
-            known.iter().filter(|plan| is_unsafe(plan) && plan.hypothesis == variants[0].hypothesis);
+            known.iter().filter(|plan| runs_only_by_name(plan) && plan.hypothesis == variants[0].hypothesis);
         for plan in incidents.filter(|plan| variants.iter().all(|listed| listed.id != plan.id)) {
             text += &format!("    To reproduce the incident, run {}.\n", plan.id);
         }

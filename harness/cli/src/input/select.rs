@@ -12,7 +12,7 @@ use recoup_engine::requirements::{profile_lacks, with_needed_nodes};
 use recoup_model::{
     plan::{
         Plan,
-        builtin::{self, is_unsafe, with_unsafe},
+        builtin::{self, runs_only_by_name, with_unsafe},
         from_suite::load,
         selects,
     },
@@ -41,7 +41,7 @@ use crate::{
 pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
     let selectors: Vec<&str> = suites.iter().map(String::as_str).collect();
     let loaded: Vec<Plan> = if suites.is_empty() { with_unsafe()? } else { builtin::matching(&selectors)? };
-    let (incidents, known): (Vec<Plan>, Vec<Plan>) = loaded.into_iter().partition(is_unsafe);
+    let (incidents, known): (Vec<Plan>, Vec<Plan>) = loaded.into_iter().partition(runs_only_by_name);
     let mut plans: Vec<Plan> = Vec::new();
     let mut files = Vec::new();
     for requested in suites {

@@ -14,6 +14,7 @@ mod explore;
 mod failed_reads;
 mod fallback;
 mod files;
+mod forecast;
 mod harm;
 mod help;
 mod image;

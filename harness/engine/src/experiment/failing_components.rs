@@ -48,7 +48,7 @@ pub(super) fn owners(result: &ExperimentResult, nodes: &[Node]) -> Vec<FunctionO
             found.extend(components.map(|component| FunctionOwner { component, from, to }));
         }
         for function in failed {
-            let Some(component) = function.component() else { continue };
+            let Some(component) = function.properties().component else { continue };
             let provides = |node: &&Node| match function {
                 ClusterFunction::Rejoin => fault.targets.contains(&node.name),
                 _ if kind == ReasonKind::Available && fault.targets.contains(&node.name) => false,

@@ -101,7 +101,7 @@ impl Preview {
     ) -> Result<Vec<Slot>, Reason> {
         let read = || async {
             let inventory: Inventory = cluster
-                .inventory()
+                .inspected_inventory()
                 .await
                 .map_err(|error| ReasonKind::Unmet.skip(unreadable(error).to_string()))?;
             Ok((inventory, cluster.voters().await))

@@ -28,14 +28,14 @@ const SAME_PERIOD: Duration = Duration::from_secs(5);
 /// Failures within this time, with no others nearby, are tolerated. A lost datagram or an etcd election
 /// causes them in a healthy cluster.
 const BRIEF: Duration = Duration::from_secs(2);
+/// The limit for an operation of the user's own stream.
+const SLOW_OPERATION: Duration = Duration::from_secs(6);
 
-/// An operation that takes longer than this counts as an outage, even if it succeeds.
-fn slow_after(observation: &Observation) -> Duration {
-    Duration::from_secs(match observation.tested_function() {
-        Some((ClusterFunction::NamespaceDeletion, _)) => 15,
-        Some((ClusterFunction::Volumes, _)) => 30,
-        _ => 6,
-    })
+/// Whether an operation took so long that it counts as an outage, even if it succeeded.
+fn is_slow(observation: &Observation, attempt: &Attempt) -> bool {
+    let limit =
+        observation.tested_function().and_then(|(function, _)| function.properties().attempts.slow_after);
+    attempt.response_time() > limit.unwrap_or(SLOW_OPERATION)
 }
 
 /// What one stream shows about a function.
@@ -69,8 +69,7 @@ impl<'t> Course<'t> {
         let mut last_failure = None;
         if is_operation {
             let delayed = measured.iter().filter(|attempt| {
-                attempt.response().is_none()
-                    || attempt.response_time() > slow_after(&series.stream.observation)
+                attempt.response().is_none() || is_slow(&series.stream.observation, attempt)
             });
             outage = delayed.map(|attempt| attempt.done.since(attempt.sent.max(window.from))).sum();
             last_failure = failed.last().map(|attempt| attempt.done);
@@ -143,6 +142,9 @@ impl<'t> Course<'t> {
             return Failure::WrongResult;
         }
         let recovered: Option<Offset> = self.recovered.filter(|_| self.is_proven);
+        if let Some(relapses) = recovered.and(self.relapses(window.from.plus(window.injection + budget.0))) {
+            return relapses;
+        }
         let end: Offset = recovered.unwrap_or(window.to);
         let time = Span(end.since(window.from));
         let measure = match recovered {
@@ -150,6 +152,21 @@ impl<'t> Course<'t> {
             None => Measure::Censored { more_than: time },
         };
         Failure::over_limit(measure, Span(budget.0 + window.injection), (window.from, end))
+    }
+
+    /// The periods of failures after the `deadline`, if the function was working at that time. Each is late by its own
+    /// length, and not by the time since the fault.
+    fn relapses(&self, deadline: Offset) -> Option<Failure> {
+        let periods =
+            self.failed.chunk_by(|earlier, later| later.sent.since(earlier.done) < Availability::PROOF.0);
+        let periods = periods.map(|period| (period[0].sent, period[period.len() - 1].done));
+        let late: Vec<(Offset, Offset)> = periods.filter(|(_, end)| *end > deadline).collect();
+        (late.first()?.0 > deadline).then(|| {
+            Failure::all(
+                late.into_iter()
+                    .map(|(from, to)| Failure::delayed_by(to.since(from), (from.minus(SAME_PERIOD), to))),
+            )
+        })
     }
 
     /// The number of failures, and the last error.

@@ -1,8 +1,10 @@
 //! Judges `available` and `recovers`: a function works again within its budget, and then keeps working.
 
+mod applications;
 mod course;
 mod placement;
 mod window;
+mod workloads;
 
 use std::{borrow::Cow, time::Duration};
 
@@ -19,7 +21,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-pub(crate) use self::placement::workload_outages;
+pub(crate) use self::applications::losses;
 use self::{
     course::Course,
     window::{HEARTBEAT_LAG, Window},
@@ -147,6 +149,7 @@ fn outage_of(course: &Course<'_>, settings: &Availability, window: Window) -> Op
         phase: window.phase,
         node: node_of(course.series).map(str::to_owned),
         object: subject.filter(|_| function.is_per_object()).map(str::to_owned),
+        from: window.from,
         duration: Span(recovered.unwrap_or(window.to).since(window.from)),
         recovered: recovered.is_some(),
     })
@@ -165,6 +168,7 @@ fn lost_data(timeline: &Timeline, settings: &Availability, window: Window) -> Ve
         phase,
         node: Some(node.clone()),
         object: None,
+        from: window.from,
         duration,
         recovered: false,
     };
@@ -173,17 +177,14 @@ fn lost_data(timeline: &Timeline, settings: &Availability, window: Window) -> Ve
 
 /// The outages in an assertion that an accepted risk predicts and, if the assertion `has_failed`, those that fail it.
 pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bool) -> Vec<StreamOutage> {
-    let (settings, window) = match assertion {
-        Assertion::Available(settings) => (settings, Window::during_fault(timeline, settings)),
-        Assertion::Recovers(settings) => (settings, Window::after_undo(timeline)),
-        _ => return Vec::new(),
-    };
-    let Ok(window) = window.map(|window| with_proof(timeline, settings, window)) else { return Vec::new() };
+    let Some((settings, window)) = Window::of(timeline, assertion) else { return Vec::new() };
+    let window: Window = with_proof(timeline, settings, window);
     let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window).unwrap_or_default();
     let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
         let outage: StreamOutage = outage_of(&course, settings, window)?;
-        (has_failed && course.verdict == Verdict::Fail || accepting(timeline, &outage).is_some())
-            .then_some(outage)
+        let counts: bool = course.verdict == Verdict::Fail
+            && !applications::is_tolerated(timeline, settings, window, course.series);
+        (has_failed && counts || accepting(timeline, &outage).is_some()).then_some(outage)
     });
     let lost = lost_data(timeline, settings, window).into_iter();
     found.chain(lost.filter(|outage| has_failed || accepting(timeline, outage).is_some())).collect()
@@ -222,7 +223,7 @@ fn without_streams(timeline: &Timeline, settings: &Availability) -> AssertionOut
 fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged {
     let window: Window = with_proof(timeline, settings, window);
     if settings.function() == ClusterFunction::Workloads {
-        let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings);
+        let judged: Option<AssertionOutcome> = workloads::judge(timeline, window, settings);
         return Ok(judged.unwrap_or_else(|| without_streams(timeline, settings)));
     }
     let Some(streams) = tested(timeline, settings, window) else {
@@ -231,6 +232,11 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     };
     let mut accepted: Option<(&Risk, Span)> = None;
     let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
+    let is_tolerated = |course: &mut Course<'_>| {
+        course.verdict != Verdict::Pass
+            && applications::is_tolerated(timeline, settings, window, course.series)
+    };
+    let tolerated: Option<Duration> = courses.extract_if(.., is_tolerated).map(|course| course.outage).max();
     courses.retain(|course| {
         let outage: Option<StreamOutage> = outage_of(course, settings, window);
         let excuse = outage.and_then(|outage| Some((accepting(timeline, &outage)?, outage.duration)));
@@ -262,6 +268,16 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
             // No other result passes without an end of its outage.
             let measure = Some(Measure::Censored { more_than: value });
             AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) }
+        }
+        (_, None) if let Some(value) = tolerated.map(Span) => {
+            let detail = format!(
+                "{} failed for {value}, but only for single pods or accepted risks",
+                settings.title()
+            );
+            AssertionOutcome {
+                measure: Some(Measure::Measured { value, low: value, high: value }),
+                ..AssertionOutcome::new(Verdict::Pass, detail)
+            }
         }
         (outcome, None) => outcome.unwrap_or_else(|| without_streams(timeline, settings)),
     })

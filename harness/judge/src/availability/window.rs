@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use recoup_model::{result::coverage::OutagePhase, suite::Availability, time::Offset};
+use recoup_model::{
+    result::coverage::OutagePhase,
+    suite::{Assertion, Availability},
+    time::Offset,
+};
 
 use crate::{analysis::timeline::Timeline, error::MissingData};
 
@@ -23,6 +27,17 @@ pub(super) struct Window {
 }
 
 impl Window {
+    /// The settings and the window of `available` or `recovers`, if that window has begun.
+    pub fn of<'a>(timeline: &Timeline, assertion: &'a Assertion) -> Option<(&'a Availability, Window)> {
+        match assertion {
+            Assertion::Available(settings) => {
+                Some((settings, Window::during_fault(timeline, settings).ok()?))
+            }
+            Assertion::Recovers(settings) => Some((settings, Window::after_undo(timeline).ok()?)),
+            _ => None,
+        }
+    }
+
     /// The window of `available`. It ends with the next undo or, while the fault is in effect, with the last record.
     pub fn during_fault(timeline: &Timeline, settings: &Availability) -> Result<Window, MissingData> {
         let fault = timeline.fault().ok_or(MissingData::NoFault)?;

@@ -9,15 +9,18 @@ use recoup_model::{
     result::{
         ExperimentResult, ReasonKind, RunResult, Untested, UntestedKind, Verdict,
         availability::{
-            Availability, AvailabilityFailure, AvailabilityVerdict, Cell, CellState, Explanation, LossType,
-            Missing, NodeLoss, Row,
+            Applications, Availability, AvailabilityFailure, AvailabilityVerdict, Cell, CellState,
+            Explanation, LossType, Missing, NodeLoss, Row,
         },
         coverage::{Coverage, RiskResult, RiskStatus},
     },
     trials::repetition::{distinct, group},
 };
 
-use super::{row::RowResults, untested::decides};
+use super::{
+    row::{RowResults, is_of_user, of_control_plane},
+    untested::decides,
+};
 
 /// The results for one cluster. Shards use equal clusters, which count as one.
 pub(super) struct ClusterResults<'r> {
@@ -77,7 +80,7 @@ impl<'r> ClusterResults<'r> {
             .iter()
             .filter(|result| result.faults.is_empty() && !result.failover_steps.is_empty());
         let not_run: Vec<&ExperimentResult> = not_run.copied().collect();
-        let failed = self.results.iter().filter(|result| result.verdict == Verdict::Fail);
+        let failed = self.results.iter().filter(|result| of_control_plane(result) == Verdict::Fail);
         let confirmed = self.risks.iter().filter(|risk| risk.status == RiskStatus::Confirmed);
         let open_risks = Vec::from_iter(
             self.risks.iter().filter(|risk| risk.status == RiskStatus::NotTested && risk.is_open()),
@@ -107,9 +110,9 @@ impl<'r> ClusterResults<'r> {
             |id: &String| run.untested.iter().any(|untested| untested.required && untested.subject == *id);
         let lacks_result: bool = of_rows()
             .chain(&not_run)
-            .any(|result| result.verdict == Verdict::Inconclusive || is_required(&result.id));
+            .any(|result| of_control_plane(result) == Verdict::Inconclusive || is_required(&result.id));
         let is_complete: bool = found.missing.is_empty();
-        found.verdict = if found
+        found.control_plane = if found
             .failures
             .iter()
             .any(|failure| !matches!(failure, AvailabilityFailure::Experiment { .. }))
@@ -123,6 +126,24 @@ impl<'r> ClusterResults<'r> {
             AvailabilityVerdict::NotConfirmed
         } else {
             AvailabilityVerdict::HighlyAvailable
+        };
+
+        found.applications = self.applications();
+        found.verdict = match (&found.applications, found.control_plane) {
+            _ if found
+                .rows
+                .iter()
+                .flat_map(|row| &row.cells)
+                .any(|cell| cell.function.is_of_user() && cell.state == CellState::Failed) =>
+            {
+                AvailabilityVerdict::NotHighlyAvailable
+            }
+            (Some(applications), verdict)
+                if applications.inconclusive && verdict != AvailabilityVerdict::NotHighlyAvailable =>
+            {
+                AvailabilityVerdict::NotConfirmed
+            }
+            (_, verdict) => verdict,
         };
 
         // A user who selects only some nodes does not ask about the entire cluster.
@@ -148,15 +169,34 @@ impl<'r> ClusterResults<'r> {
         found
     }
 
+    /// `None` if no row has tested a function of the user.
+    fn applications(&self) -> Option<Applications> {
+        let functions = ClusterFunction::all().filter(|function| function.is_of_user());
+        let verdicts = functions.flat_map(|function| self.rows.iter().map(move |row| row.verdict(function)));
+        let verdicts: Vec<Verdict> = verdicts.filter(|verdict| *verdict != Verdict::Skipped).collect();
+        let failed = self.coverage.iter().flat_map(|coverage| {
+            let workloads =
+                coverage.workloads.iter().filter(|outage| outage.failed).map(|outage| outage.object.clone());
+            workloads
+                .chain(coverage.requests.iter().filter(|loss| loss.failed).map(|loss| loss.workload.clone()))
+        });
+        let workers = || self.cluster.with_role(NodeRole::Worker);
+        (!verdicts.is_empty()).then(|| Applications {
+            failed: distinct(failed),
+            inconclusive: verdicts.contains(&Verdict::Inconclusive),
+            tested_workers: workers().filter(|worker| self.row_without(&worker.name).is_some()).count(),
+            workers: workers().count(),
+        })
+    }
+
     /// A discovered function has cells only if some row has tested it.
     fn table(&self, causes: &[Explanation]) -> Vec<Row> {
         let is_tested = |function: &ClusterFunction| {
             self.rows.iter().any(|row| row.verdict(*function) != Verdict::Skipped)
         };
-        let functions = ClusterFunction::CORE
-            .into_iter()
-            .chain(ClusterFunction::DISCOVERED.into_iter().filter(is_tested));
-        let functions: Vec<ClusterFunction> = functions.collect();
+        let functions: Vec<ClusterFunction> = ClusterFunction::all()
+            .filter(|function| !function.is_discovered() || is_tested(function))
+            .collect();
         let row = |row: &RowResults<'_>| Row {
             loss: row.loss.clone(),
             experiments: distinct(row.results.iter().map(|result| result.id.clone())),
@@ -294,7 +334,10 @@ fn failures_of(row: usize, results: &RowResults<'_>, known: &[ClusterFunction]) 
         [ReasonKind::Available, ReasonKind::Recovers].map(|kind| results.failed(kind));
     if during.is_empty() && after.is_empty() {
         let failed = results.results.iter().find_map(|result| {
-            let reason = result.reasons.iter().find(|reason| reason.ground.verdict == Verdict::Fail)?;
+            let reason = result
+                .reasons
+                .iter()
+                .find(|reason| reason.ground.verdict == Verdict::Fail && !is_of_user(reason))?;
             Some(AvailabilityFailure::Experiment {
                 experiment: result.id.clone(),
                 reason: reason.text.clone(),

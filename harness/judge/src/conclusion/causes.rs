@@ -18,12 +18,12 @@ const COMPONENTS: usize = 3;
 impl<'r> ClusterResults<'r> {
     /// The causes in the order of their severity, with the confirmed risks first.
     pub fn causes(&self) -> Vec<Explanation> {
-        let confirmed = self
-            .risks
-            .iter()
-            .filter(|risk| risk.status == RiskStatus::Confirmed && risk.risk.accepted.is_none());
-        let rank =
-            |cause: &Explanation| cause.failures.iter().map(|failure| failure.function.severity_rank()).min();
+        let confirmed = self.risks.iter().filter(|risk| {
+            risk.status == RiskStatus::Confirmed && risk.risk.accepted.is_none() && !risk.risk.is_forecast()
+        });
+        let rank = |cause: &Explanation| {
+            cause.failures.iter().map(|failure| failure.function.properties().severity_rank).min()
+        };
         let mut all: Vec<Explanation> = confirmed.map(|risk| self.of_risk(risk)).collect();
         all.sort_by_key(rank);
         let mut others: Vec<Explanation> = self.unexplained(&all);

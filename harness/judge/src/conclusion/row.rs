@@ -53,9 +53,12 @@ impl<'r> RowResults<'r> {
         let (has_failed, is_after_undo) =
             (assertion.verdict == Verdict::Fail, assertion.kind() == ReasonKind::Recovers);
         let is_own: bool = assertion.function().is_some_and(|function| {
-            // The time to rejoin is that of the cluster, and not of its workloads.
-            let counts: bool = function != ClusterFunction::Workloads || cell == function || has_failed;
-            counts && cell == self.loss.cell_of(function, is_after_undo)
+            // The time to rejoin is that of the cluster, and not of its applications.
+            if function.is_of_user() {
+                cell == function
+            } else {
+                cell == self.loss.cell_of(function, is_after_undo)
+            }
         });
         let is_of_application = |reason: &Reason| {
             reason.ground.topic == assertion.topic && reason.ground.party == Some(Party::Application)
@@ -71,13 +74,14 @@ impl<'r> RowResults<'r> {
         self.worst(cell).map_or(Verdict::Skipped, |(verdict, _)| verdict)
     }
 
-    /// The functions that failed an assertion of this type.
+    /// The functions of the cluster itself that failed an assertion of this type.
     pub fn failed(&self, kind: ReasonKind) -> Vec<ClusterFunction> {
         let assertions =
             self.results.iter().filter(|result| result.is_valid()).flat_map(|result| &result.assertions);
         let failed =
             assertions.filter(|assertion| assertion.verdict == Verdict::Fail && assertion.kind() == kind);
-        let mut functions: Vec<ClusterFunction> = failed.filter_map(AssertionResult::function).collect();
+        let mut functions: Vec<ClusterFunction> =
+            failed.filter_map(AssertionResult::function).filter(|function| !function.is_of_user()).collect();
         // The application's own assertions count as its function.
         let is_own: bool = kind == ReasonKind::Available && self.loss.r#type != LossType::PowerCut;
         functions.extend(
@@ -99,7 +103,22 @@ impl<'r> RowResults<'r> {
     }
 
     pub fn has_passed(&self) -> bool {
-        self.results.iter().all(|result| result.verdict == Verdict::Pass)
-            && ClusterFunction::CORE.into_iter().all(|function| self.verdict(function) == Verdict::Pass)
+        self.results.iter().all(|result| of_control_plane(result) == Verdict::Pass)
+            && ClusterFunction::core().all(|function| self.verdict(function) == Verdict::Pass)
     }
+}
+
+/// Whether a reason is about the user's workloads, Services or load balancers.
+pub(super) fn is_of_user(reason: &Reason) -> bool {
+    matches!(reason.kind(), ReasonKind::Available | ReasonKind::Recovers)
+        && ClusterFunction::from_key(&reason.ground.topic.subject).is_some_and(ClusterFunction::is_of_user)
+}
+
+/// The verdict of an experiment without the reasons that are [about the user's applications](is_of_user).
+pub(super) fn of_control_plane(result: &ExperimentResult) -> Verdict {
+    if !result.reasons.iter().any(is_of_user) {
+        return result.verdict;
+    }
+    let others = result.reasons.iter().filter(|reason| !is_of_user(reason));
+    others.map(|reason| reason.ground.verdict).fold(Verdict::Pass, Verdict::max)
 }

@@ -137,6 +137,23 @@ fn a_saturated_host_explains_a_slow_boot_but_not_a_node_that_runs_without_etcd()
 }
 
 #[test]
+fn a_short_relapse_needs_only_short_contention_to_be_explained() {
+    let relapse = |busy: std::ops::Range<u64>| {
+        let mut scenario = asserting("available: {of: [dns], within: 15s}").down("health/dns/w1", 50.0, 54.0);
+        scenario.more.extend((0..25).map(|n: u64| {
+            let busy_ms = (n.clamp(busy.start, busy.end) - busy.start) * 10_000;
+            record(
+                n as f64 * 5.0,
+                Event::Processors(Processors { count: 2, busy_ms, ..Processors::default() }),
+            )
+        }));
+        scenario
+    };
+    expect(&relapse(9..11), Verdict::Inconclusive);
+    expect(&relapse(5..7), Verdict::Fail);
+}
+
+#[test]
 fn a_busy_host_explains_a_missing_function_only_if_the_control_plane_was_failing_too() {
     let judged = |controllers_until: f64, is_partial: bool| {
         let lines = "  assertions: [{available: {of: [api, controllers, service-routing], within: 120s}}]";

@@ -3,7 +3,7 @@
 use recoup_model::{
     action::NodeAction,
     cluster::{
-        discovery::{ExposedWorkload, FunctionGap, GapState, Placement},
+        discovery::{FunctionGap, GapState},
         function::ClusterFunction::{self, *},
         observation::Observed,
         risk::{Risk, RiskTrigger},
@@ -34,13 +34,13 @@ fn loss(rule: &str, function: ClusterFunction) -> Risk {
     risk(rule, RiskTrigger::NodeLoss(vec![function]), &["cp2"])
 }
 
-fn covered(scenario: &Scenario) -> (Coverage, Vec<RiskResult>) {
+pub(super) fn covered(scenario: &Scenario) -> (Coverage, Vec<RiskResult>) {
     let live = scenario.live(f64::MAX);
     live.coverage(&live.result(), &cluster()).unwrap_or_default()
 }
 
 /// The status of each risk whose event has happened.
-fn statuses(scenario: &Scenario) -> Vec<String> {
+pub(super) fn statuses(scenario: &Scenario) -> Vec<String> {
     let mut all = Vec::from_iter(
         covered(scenario).1.iter().map(|result| format!("{} {}", result.risk.rule, result.status)),
     );
@@ -146,34 +146,6 @@ fn an_accepted_risk_excuses_only_the_outage_that_it_predicts() {
     let mut scenario = asserting("recovers: {of: [dns], within: 20s}").down("health/dns", FAULT, 999.0);
     scenario.plan.risks = vec![Risk { trigger: RiskTrigger::NodeLoss(vec![Dns]), ..accepted }];
     assert_eq!(scenario.judged().verdict, Verdict::Fail, "the function must still recover");
-}
-
-#[test]
-fn a_workload_without_a_ready_pod_fails_unless_its_assertion_is_advisory() {
-    let exposed = |object: &str, node: &str| ExposedWorkload {
-        object: object.into(),
-        node: Some(node.into()),
-        placement: Placement::OneReplica,
-    };
-    let scenario = |options: &str| {
-        asserting(&format!("available: {{of: [workloads], within: 20s{options}}}"))
-            .responding("health/workloads", move |_, _, _| {
-                Ok(Observed::Workloads(vec![exposed("lost", "cp2"), exposed("kept", "w1")]))
-            })
-    };
-    assert_eq!(
-        ["", ", optional: true"].map(|options| scenario(options).judged().verdict),
-        [Verdict::Fail; 2]
-    );
-    let mut scenario = scenario(", advisory: true");
-    assert_eq!(scenario.judged().verdict, Verdict::Pass);
-    let [outage] = &covered(&scenario).0.workloads[..] else { panic!("{:?}", covered(&scenario)) };
-    assert!(
-        outage.object == "lost" && outage.recovered && (57..=63).contains(&outage.duration.0.as_secs()),
-        "{outage}"
-    );
-    scenario.plan.state.strict = true;
-    assert_eq!(scenario.judged().verdict, Verdict::Fail);
 }
 
 #[test]

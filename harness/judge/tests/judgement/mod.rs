@@ -28,3 +28,4 @@ mod side_effects;
 mod slowdown;
 mod stalls;
 mod watchers;
+mod workloads;

@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::function::ClusterFunction;
+use super::{function::ClusterFunction, workloads::WorkloadClass};
 
 /// What recoup found out about the functions that an experiment tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +15,21 @@ pub struct Discovery {
     pub offerings: Vec<(ClusterFunction, String)>,
     /// What the experiment does not test.
     pub gaps: Vec<FunctionGap>,
+    /// What is behind the offerings that are the user's Services and load balancers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backends: Vec<Backend>,
+}
+
+/// The workload behind a Service or a load balancer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Backend {
+    /// For example `Service shop/web`.
+    pub offering: String,
+    /// For example `Deployment shop/web`.
+    pub workload: String,
+    /// The class of the pods that the Service selects.
+    pub class: WorkloadClass,
 }
 
 impl Discovery {
@@ -87,30 +102,62 @@ impl fmt::Display for FunctionGap {
     }
 }
 
-/// A workload whose ready pods are on at most one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A workload whose ready pods are on at most one node, or that has fewer of them than before the fault.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExposedWorkload {
     /// For example `Deployment shop/web`.
     pub object: String,
-    /// The node of its ready pods, or `None` if no pod is ready.
+    /// The node of a ready pod, or `None` if no pod is ready.
     pub node: Option<String>,
+    /// Whether other nodes have ready pods too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_spread: bool,
     /// How its pods were placed before the fault.
     pub placement: Placement,
+    /// See [`Self::class`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub class: Option<WorkloadClass>,
+    /// How many ready pods it has lost.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub missing: usize,
+    /// For a DaemonSet, the nodes of those pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unready_on: Vec<String>,
+    /// Why a pod is not ready, according to its status and its events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+}
+
+pub(crate) fn is_zero(number: &usize) -> bool {
+    *number == 0
+}
+
+impl ExposedWorkload {
+    /// The workload's class. Records up to format 15 have only its placement.
+    pub fn class(&self) -> WorkloadClass {
+        self.class.unwrap_or(match self.placement {
+            Placement::OneNode | Placement::Spread => WorkloadClass::MeantToSurvive,
+            _ => WorkloadClass::Single,
+        })
+    }
 }
 
 /// How the pods of a workload are placed, which explains why it loses all of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Placement {
     /// All pods are on one node, and use a volume that exists only there.
     LocalVolume,
     /// There is one pod.
+    #[default]
     OneReplica,
     /// There are several pods, all on one node.
     OneNode,
     /// The pods are on several nodes.
     Spread,
+    /// The workload has fewer ready pods than at the start of the run.
+    Degraded,
 }
 
 impl fmt::Display for Placement {
@@ -120,6 +167,7 @@ impl fmt::Display for Placement {
             Placement::OneReplica => "it has one replica",
             Placement::OneNode => "all its ready replicas run on one node",
             Placement::Spread => "its replicas on several nodes were not ready at the same time",
+            Placement::Degraded => "it had already lost a replica before this fault",
         })
     }
 }

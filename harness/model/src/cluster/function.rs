@@ -1,132 +1,295 @@
 //! The functions of a cluster: what its users need from it, whichever component provides that.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Something that a cluster does for its users.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum ClusterFunction {
+/// Declares each function together with its [`Properties`].
+macro_rules! functions {
+    ($($(#[$attribute:meta])* $function:ident { $($properties:tt)* })*) => {
+        /// Something that a cluster does for its users.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum ClusterFunction {
+            $($(#[$attribute])* $function),*
+        }
+
+        impl ClusterFunction {
+            const ALL: &[ClusterFunction] = &[$(Self::$function),*];
+
+            /// How recoup names, tests and ranks the function.
+            pub fn properties(self) -> &'static Properties {
+                match self {
+                    $(Self::$function => const { &Properties { $($properties)* } }),*
+                }
+            }
+        }
+    };
+}
+
+functions! {
     /// The API serves clients through the load balancer, on new and on keep-alive connections.
-    Api,
+    Api {
+        key: "api", name: "API access", heading: ["", "API"],
+        // If one of three servers is dead, 30 requests in 10 s all miss it with a probability of 1 in 190,000.
+        group: Group::Core, scope: Scope::Cluster, attempts: request(333, 2000),
+        needs: Needs::Nothing, component: Some("kube-apiserver"), severity_rank: 0,
+    }
     /// Every worker reaches a ready API server through the Service `kubernetes`. With `pod-network`, the server
     /// must accept a pod's ServiceAccount token.
-    InClusterApi,
+    InClusterApi {
+        key: "in-cluster-api", name: "in-cluster API access", heading: ["in-cluster", "API"],
+        group: Group::Core, scope: Scope::Workers, attempts: request(333, 2000),
+        needs: Needs::SenderPods, component: Some("kube-proxy"), severity_rank: 2,
+    }
     /// The controller-manager acts on a changed Deployment.
-    Controllers,
+    Controllers {
+        key: "controllers", name: "the controller-manager", heading: ["", "controllers"],
+        group: Group::Core, scope: Scope::Cluster, attempts: operation(4000, 15_000, 6),
+        needs: Needs::Image, component: Some("kube-controller-manager"), severity_rank: 3,
+    }
     /// The scheduler binds a new pod.
-    Scheduler,
+    Scheduler {
+        key: "scheduler", name: "scheduling", heading: ["", "scheduler"],
+        group: Group::Core, scope: Scope::Cluster, attempts: operation(5000, 20_000, 6),
+        needs: Needs::Image, component: Some("kube-scheduler"), severity_rank: 3,
+    }
     /// Every node renews its Lease.
-    Heartbeats,
+    Heartbeats {
+        key: "heartbeats", name: "the node heartbeat", heading: ["", "heartbeats"],
+        group: Group::Core, scope: Scope::Nodes, attempts: request(2000, 3000),
+        needs: Needs::Nothing, component: Some("kubelet"), severity_rank: 2,
+    }
     /// Every worker starts a new pod. With `pod-network`, the pod must also resolve a name and reach the API.
-    NewPods,
+    NewPods {
+        key: "new-pods", name: "pod startup", heading: ["new", "pods"],
+        group: Group::Core, scope: Scope::Workers, attempts: operation(5000, 20_000, 6),
+        needs: Needs::Image, component: Some("kubelet"), severity_rank: 3,
+    }
     /// Every worker routes requests to a new Service.
-    ServiceRouting,
+    ServiceRouting {
+        key: "service-routing", name: "Service routing", heading: ["Service", "routing"],
+        group: Group::Core, scope: Scope::Workers, attempts: operation(4000, 15_000, 6),
+        needs: Needs::SenderPods, component: Some("kube-proxy"), severity_rank: 2,
+    }
     /// Every worker resolves the name of an existing Service.
-    Dns,
+    Dns {
+        key: "dns", name: "DNS", heading: ["", "DNS"],
+        group: Group::Core, scope: Scope::WorkersAndTarget, attempts: request(333, 2000),
+        needs: Needs::SenderPods, component: Some("coredns"), severity_rank: 1,
+    }
     /// Every worker resolves the name of a new Service.
-    NewNames,
+    NewNames {
+        key: "new-names", name: "DNS for new Services", heading: ["new", "names"],
+        group: Group::Core, scope: Scope::Workers, attempts: operation(4000, 15_000, 6),
+        needs: Needs::SenderPods, component: Some("coredns"), severity_rank: 3,
+    }
     /// Every worker reaches the running echo pods through their Service. With `--app`, the application's
     /// streams must work too.
     #[serde(alias = "apps")]
-    Applications,
+    Applications {
+        key: "applications", name: "application traffic", heading: ["", "apps"],
+        group: Group::Core, scope: Scope::EchoPods, attempts: request(333, 2000),
+        needs: Needs::SenderPods, component: Some("kube-proxy"), severity_rank: 1,
+    }
     /// A pod on every worker reaches a pod on another node. If an experiment tests this function, the requests for
     /// `in-cluster-api`, `service-routing`, `dns` and `new-names` also come from pods instead of the host network.
-    PodNetwork,
+    PodNetwork {
+        key: "pod-network", name: "the pod network", heading: ["pod", "network"],
+        group: Group::Offered, scope: Scope::WorkersAndTarget, attempts: request(1000, 2000),
+        needs: Needs::RelayedClientPods, component: Some("kubelet"), severity_rank: 1,
+    }
     /// The Deployments of the cluster's add-ons have a ready pod, and their DaemonSets are ready on every node.
-    AddOns,
+    AddOns {
+        key: "add-ons", name: "an add-on", heading: ["", "add-ons"],
+        group: Group::Offered, scope: Scope::Objects, attempts: request(2000, 3000),
+        needs: Needs::Nothing, component: None, severity_rank: 5,
+    }
     /// Every APIService that was available responds.
-    AggregatedApis,
+    AggregatedApis {
+        key: "aggregated-apis", name: "an aggregated API", heading: ["aggregated", "APIs"],
+        group: Group::Offered, scope: Scope::Objects, attempts: request(1000, 6000),
+        needs: Needs::Nothing, component: None, severity_rank: 4,
+    }
     /// The API servers reach every admission webhook with `failurePolicy: Fail`, and every conversion webhook.
-    Webhooks,
+    Webhooks {
+        key: "webhooks", name: "a webhook", heading: ["", "webhooks"],
+        group: Group::Offered, scope: Scope::Objects, attempts: request(1000, 6000),
+        needs: Needs::Nothing, component: None, severity_rank: 3,
+    }
     /// An approved CertificateSigningRequest is signed.
-    CertificateSigning,
+    CertificateSigning {
+        key: "certificate-signing", name: "certificate signing", heading: ["certificate", "signing"],
+        group: Group::Offered, scope: Scope::Cluster, attempts: operation(6000, 15_000, 6),
+        needs: Needs::Nothing, component: Some("kube-controller-manager"), severity_rank: 4,
+    }
     /// The API servers read the log of a pod on every worker, and run a command in it.
-    LogsAndExec,
+    LogsAndExec {
+        key: "logs-and-exec", name: "access to logs and exec", heading: ["logs,", "exec"],
+        group: Group::Offered, scope: Scope::WorkersAndTarget, attempts: operation(6000, 15_000, 6),
+        needs: Needs::ClientPods, component: None, severity_rank: 5,
+    }
     /// An empty namespace is deleted.
-    NamespaceDeletion,
+    NamespaceDeletion {
+        key: "namespace-deletion", name: "namespace deletion", heading: ["namespace", "deletion"],
+        // The namespace controller waits for 5 s, and then sends two requests for each kind.
+        group: Group::Offered, scope: Scope::Cluster, attempts: operation(15_000, 30_000, 15),
+        needs: Needs::Nothing, component: Some("kube-controller-manager"), severity_rank: 4,
+    }
     /// Every worker forwards requests to a node port.
-    NodePorts,
+    NodePorts {
+        key: "node-ports", name: "node port traffic", heading: ["node", "ports"],
+        group: Group::Offered, scope: Scope::Workers, attempts: request(1000, 2000),
+        needs: Needs::RelayedClientPods, component: Some("kube-proxy"), severity_rank: 1,
+    }
     /// A PVC of the default StorageClass is bound.
-    Volumes,
+    Volumes {
+        key: "volumes", name: "volume provisioning", heading: ["", "volumes"],
+        // Each attempt may create a disk in a cloud.
+        group: Group::Offered, scope: Scope::Cluster, attempts: operation(20_000, 45_000, 30),
+        needs: Needs::Nothing, component: None, severity_rank: 4,
+    }
     /// Every worker reaches the echo pods through the cluster's ingress controller.
-    Ingress,
-    /// Every other workload that had a ready pod keeps one. This fails only with `--strict`.
-    Workloads,
+    Ingress {
+        key: "ingress", name: "ingress traffic", heading: ["", "ingress"],
+        group: Group::Offered, scope: Scope::Workers, attempts: request(1000, 2000),
+        needs: Needs::SenderPods, component: None, severity_rank: 1,
+    }
+    /// Every other workload keeps a ready pod, and has all its replicas again after the fault.
+    Workloads {
+        key: "workloads", name: "a workload", heading: ["", "workloads"],
+        group: Group::User, scope: Scope::Cluster, attempts: request(2000, 3000),
+        needs: Needs::Nothing, component: None, severity_rank: 3,
+    }
+    /// The Services of those workloads respond to the request of their pods' readiness probe.
+    Services {
+        key: "services", name: "traffic to a Service", heading: ["", "Services"],
+        group: Group::User, scope: Scope::Objects, attempts: request(1000, 2000),
+        needs: Needs::SenderPods, component: None, severity_rank: 1,
+    }
+    /// The addresses of LoadBalancer Services respond to that request from outside of the cluster.
+    LoadBalancers {
+        key: "load-balancers", name: "traffic to a load balancer", heading: ["load", "balancers"],
+        group: Group::User, scope: Scope::Objects, attempts: request(500, 2000),
+        needs: Needs::Nothing, component: None, severity_rank: 1,
+    }
     /// Each target node has rejoined: the node, its pods in `kube-system`, its API server and its etcd
     /// member work, and the Service `kubernetes` uses its API server. Only for `recovers`.
-    Rejoin,
+    Rejoin {
+        key: "rejoin", name: "the returning node", heading: ["", "rejoin"],
+        group: Group::Core, scope: Scope::Nodes, attempts: request(2000, 3000),
+        needs: Needs::Nothing, component: Some("kubelet"), severity_rank: 2,
+    }
+}
+
+/// How recoup names, tests and ranks a function.
+pub struct Properties {
+    /// The name in suite files, stream names and results.
+    pub key: &'static str,
+    /// The name in sentences. It is always singular.
+    pub name: &'static str,
+    /// The two lines above its column in a table.
+    pub heading: [&'static str; 2],
+    /// Which clusters have the function.
+    pub group: Group,
+    /// Which streams test the function.
+    pub scope: Scope,
+    /// The timing of those streams.
+    pub attempts: Attempts,
+    /// Which of recoup's pods the test needs.
+    pub needs: Needs,
+    /// The container or systemd unit whose log may explain a failure.
+    pub component: Option<&'static str>,
+    /// The rank of a failure. 0 affects users the most.
+    pub severity_rank: usize,
+}
+
+/// Which clusters have a function.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Group {
+    /// Every cluster has the function.
+    Core,
+    /// recoup requires the function only if the cluster offers it.
+    Offered,
+    /// The function belongs to the user's applications, which get a verdict of their own.
+    User,
+}
+
+/// Which streams test a function.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// One stream.
+    Cluster,
+    /// A stream for each node.
+    Nodes,
+    /// A stream for each worker.
+    Workers,
+    /// A stream for each worker, and for the control plane node that reboots, because pods also run there.
+    WorkersAndTarget,
+    /// A stream for each object that provides the function.
+    Objects,
+    /// The streams of the probe `workload`.
+    EchoPods,
+}
+
+/// Which of recoup's pods the test of a function needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Needs {
+    /// No pods.
+    Nothing,
+    /// The image, to create or change pods.
+    Image,
+    /// The sender pods, which send or relay the requests.
+    SenderPods,
+    /// The client pods.
+    ClientPods,
+    /// The client pods, and the sender pods that relay requests to them.
+    RelayedClientPods,
+}
+
+/// The timing of a function's attempts.
+pub struct Attempts {
+    /// The time between two attempts, in milliseconds.
+    pub period: u64,
+    /// The timeout of an attempt, in milliseconds.
+    pub timeout: u64,
+    /// Set if an attempt changes an object and waits for the effect. If that takes longer, it counts as an outage.
+    pub slow_after: Option<Duration>,
+}
+
+const fn request(period: u64, timeout: u64) -> Attempts {
+    Attempts { period, timeout, slow_after: None }
+}
+
+const fn operation(period: u64, timeout: u64, slow_after_seconds: u64) -> Attempts {
+    Attempts { period, timeout, slow_after: Some(Duration::from_secs(slow_after_seconds)) }
 }
 
 impl ClusterFunction {
     /// The functions that every cluster has, in the order of the reports.
-    pub const CORE: [ClusterFunction; 11] = [
-        Self::Api,
-        Self::InClusterApi,
-        Self::Controllers,
-        Self::Scheduler,
-        Self::Heartbeats,
-        Self::NewPods,
-        Self::ServiceRouting,
-        Self::Dns,
-        Self::NewNames,
-        Self::Applications,
-        Self::Rejoin,
-    ];
+    pub fn core() -> impl Iterator<Item = ClusterFunction> + Clone {
+        Self::ALL.iter().copied().filter(|function| !function.is_discovered())
+    }
 
-    /// The functions that recoup requires only if the cluster offers them, in the order of the reports.
-    pub const DISCOVERED: [ClusterFunction; 11] = [
-        Self::PodNetwork,
-        Self::AddOns,
-        Self::AggregatedApis,
-        Self::Webhooks,
-        Self::CertificateSigning,
-        Self::LogsAndExec,
-        Self::NamespaceDeletion,
-        Self::NodePorts,
-        Self::Volumes,
-        Self::Ingress,
-        Self::Workloads,
-    ];
-
-    /// All functions.
+    /// All functions, in the order of the reports.
     pub fn all() -> impl Iterator<Item = ClusterFunction> + Clone {
-        Self::CORE.into_iter().chain(Self::DISCOVERED)
+        Self::core().chain(Self::ALL.iter().copied().filter(|function| function.is_discovered()))
     }
 
-    /// Whether the function is one of [`Self::DISCOVERED`].
+    /// Whether recoup requires the function only if the cluster offers it.
     pub fn is_discovered(self) -> bool {
-        Self::DISCOVERED.contains(&self)
+        self.properties().group != Group::Core
     }
 
-    /// The name in suite files, stream names and results.
+    /// Whether the function belongs to the user's applications.
+    pub fn is_of_user(self) -> bool {
+        self.properties().group == Group::User
+    }
+
+    /// See [`Properties::key`].
     pub fn key(self) -> &'static str {
-        match self {
-            Self::Api => "api",
-            Self::InClusterApi => "in-cluster-api",
-            Self::Controllers => "controllers",
-            Self::Scheduler => "scheduler",
-            Self::Heartbeats => "heartbeats",
-            Self::NewPods => "new-pods",
-            Self::ServiceRouting => "service-routing",
-            Self::Dns => "dns",
-            Self::NewNames => "new-names",
-            Self::Applications => "applications",
-            Self::PodNetwork => "pod-network",
-            Self::AddOns => "add-ons",
-            Self::AggregatedApis => "aggregated-apis",
-            Self::Webhooks => "webhooks",
-            Self::CertificateSigning => "certificate-signing",
-            Self::LogsAndExec => "logs-and-exec",
-            Self::NamespaceDeletion => "namespace-deletion",
-            Self::NodePorts => "node-ports",
-            Self::Volumes => "volumes",
-            Self::Ingress => "ingress",
-            Self::Workloads => "workloads",
-            Self::Rejoin => "rejoin",
-        }
+        self.properties().key
     }
 
     /// The function with this [key](Self::key).
@@ -136,56 +299,27 @@ impl ClusterFunction {
 
     /// Whether an attempt changes an object and waits for the effect, instead of sending one request.
     pub fn is_operation(self) -> bool {
-        use ClusterFunction::*;
-        matches!(self, Controllers | Scheduler | NewPods | ServiceRouting | NewNames)
-            || matches!(self, CertificateSigning | LogsAndExec | NamespaceDeletion | Volumes)
+        self.properties().attempts.slow_after.is_some()
     }
 
     /// Whether the function has a stream for each object that provides it.
     pub fn is_per_object(self) -> bool {
-        matches!(self, Self::AddOns | Self::AggregatedApis | Self::Webhooks)
-    }
-
-    /// Whether the function has a single stream.
-    pub fn is_cluster_wide(self) -> bool {
-        use ClusterFunction::*;
-        matches!(
-            self,
-            Api | Controllers | Scheduler | CertificateSigning | NamespaceDeletion | Volumes | Workloads
-        )
+        self.properties().scope == Scope::Objects
     }
 
     /// Whether recoup's sender pods on the workers send or relay the requests.
     pub fn needs_sender_pods(self) -> bool {
-        use ClusterFunction::*;
-        matches!(self, InClusterApi | ServiceRouting | Dns | NewNames | Applications)
-            || matches!(self, PodNetwork | NodePorts | Ingress)
+        matches!(self.properties().needs, Needs::SenderPods | Needs::RelayedClientPods)
     }
 
     /// Whether the function cannot be measured without recoup's client pods.
     pub fn needs_client_pods(self) -> bool {
-        matches!(self, Self::PodNetwork | Self::NodePorts | Self::LogsAndExec)
+        matches!(self.properties().needs, Needs::ClientPods | Needs::RelayedClientPods)
     }
 
     /// Whether measuring the function needs the image of recoup's pods.
     pub fn needs_image(self) -> bool {
-        self.needs_sender_pods() || self.needs_client_pods() || (self.is_operation() && !self.is_discovered())
-    }
-
-    /// The container or systemd unit whose log may explain a failure.
-    pub fn component(self) -> Option<&'static str> {
-        use ClusterFunction::*;
-        match self {
-            Api => Some("kube-apiserver"),
-            InClusterApi | ServiceRouting | Applications | NodePorts => Some("kube-proxy"),
-            Controllers | CertificateSigning | NamespaceDeletion => Some("kube-controller-manager"),
-            Scheduler => Some("kube-scheduler"),
-            Heartbeats | NewPods | PodNetwork | Rejoin => Some("kubelet"),
-            Dns | NewNames => Some("coredns"),
-            // The errors of these probes already say what the server has reported.
-            AggregatedApis | Webhooks | LogsAndExec => None,
-            AddOns | Volumes | Ingress | Workloads => None,
-        }
+        self.properties().needs != Needs::Nothing
     }
 
     /// The functions that a component provides, with its main function first.
@@ -232,47 +366,10 @@ impl ClusterFunction {
                 _ => false,
             }
     }
-
-    /// The rank of a failure of this function. 0 affects users the most.
-    pub fn severity_rank(self) -> usize {
-        use ClusterFunction::*;
-        match self {
-            Api => 0,
-            Applications | PodNetwork | Dns | Ingress | NodePorts => 1,
-            Rejoin | Heartbeats | InClusterApi | ServiceRouting => 2,
-            Controllers | Scheduler | NewPods | NewNames | Webhooks | Workloads => 3,
-            AggregatedApis | NamespaceDeletion | Volumes | CertificateSigning => 4,
-            AddOns | LogsAndExec => 5,
-        }
-    }
 }
 
-/// The name in sentences. It is always singular, for example `Service routing`.
 impl fmt::Display for ClusterFunction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Api => "API access",
-            Self::InClusterApi => "in-cluster API access",
-            Self::Controllers => "the controller-manager",
-            Self::Scheduler => "scheduling",
-            Self::Heartbeats => "the node heartbeat",
-            Self::NewPods => "pod startup",
-            Self::ServiceRouting => "Service routing",
-            Self::Dns => "DNS",
-            Self::NewNames => "DNS for new Services",
-            Self::Applications => "application traffic",
-            Self::PodNetwork => "the pod network",
-            Self::AddOns => "an add-on",
-            Self::AggregatedApis => "an aggregated API",
-            Self::Webhooks => "a webhook",
-            Self::CertificateSigning => "certificate signing",
-            Self::LogsAndExec => "access to logs and exec",
-            Self::NamespaceDeletion => "namespace deletion",
-            Self::NodePorts => "node port traffic",
-            Self::Volumes => "volume provisioning",
-            Self::Ingress => "ingress traffic",
-            Self::Workloads => "a workload",
-            Self::Rejoin => "the returning node",
-        })
+        f.write_str(self.properties().name)
     }
 }

@@ -79,7 +79,11 @@ mod tests {
                 Workload { owner, desired: Some(desired), pods: pods.collect(), ..Workload::default() },
             )]
             .into(),
-            budgets: [("budget".into(), DisruptionBudget { allowed, nodes: Vec::new() })].into(),
+            budgets: [(
+                "budget".into(),
+                DisruptionBudget { allowed, nodes: Vec::new(), ..DisruptionBudget::default() },
+            )]
+            .into(),
             ..Inventory::default()
         }
     }

@@ -9,6 +9,7 @@ mod data_hash;
 pub mod digest;
 pub mod discovery;
 mod fields;
+pub mod forecast;
 pub mod function;
 pub mod image;
 pub mod inventory;

@@ -6,7 +6,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::function::ClusterFunction;
+use super::{
+    forecast::{Fate, Forecast},
+    function::ClusterFunction,
+};
 use crate::{humanize, time::Span};
 
 /// What recoup found in a cluster's configuration before the first fault.
@@ -17,6 +20,9 @@ pub struct Inspection {
     pub cluster: String,
     /// The risks.
     pub risks: Vec<Risk>,
+    /// The forecasts for all workloads. Those of the user's workloads that do not survive are also risks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forecasts: Vec<Forecast>,
     /// What recoup could not inspect, each with the reason.
     pub uninspected: Vec<String>,
     /// The entries of `uninspected` whose read failed. The others are beyond the access that the user has granted.
@@ -77,6 +83,11 @@ impl Risk {
                 && ["changed-file", "nodes-differ", "stale-connections"].contains(&&*self.rule)
     }
 
+    /// Whether the risk is a forecast for one of the user's workloads.
+    pub fn is_forecast(&self) -> bool {
+        matches!(self.trigger, RiskTrigger::Forecast(_))
+    }
+
     /// Whether a fault could confirm the risk.
     pub fn predicts_outage(&self) -> bool {
         self.trigger != RiskTrigger::Unknown
@@ -84,8 +95,8 @@ impl Risk {
 
     /// Whether powering this node off and on tests the risk.
     pub fn is_tested_by_reboot(&self, node: &str) -> bool {
-        use RiskTrigger::{ApiServerLoss, Boot, NodeLoss, Restart};
-        matches!(self.trigger, NodeLoss(_) | ApiServerLoss(_) | Boot | Restart(_))
+        use RiskTrigger::{ApiServerLoss, Boot, Forecast, NodeLoss, Restart};
+        matches!(self.trigger, NodeLoss(_) | Forecast(_) | ApiServerLoss(_) | Boot | Restart(_))
             && self.nodes.iter().any(|own| own == node)
     }
 
@@ -98,7 +109,11 @@ impl Risk {
             _ => nodes.join(" or "),
         };
         match &self.trigger {
-            RiskTrigger::NodeLoss(_) | RiskTrigger::ApiServerLoss(_) => format!("the loss of {names}"),
+            RiskTrigger::Forecast(_) if nodes.is_empty() => "its permanent loss".to_owned(),
+            RiskTrigger::NodeLoss(_) | RiskTrigger::ApiServerLoss(_) | RiskTrigger::Forecast(_) => {
+                format!("the loss of {names}")
+            }
+            RiskTrigger::Drain => format!("a drain of {names}"),
             RiskTrigger::ZoneLoss => format!("the loss of {} together", humanize::list(nodes)),
             RiskTrigger::EtcdMemberLoss => format!("the loss of only etcd on {names}"),
             RiskTrigger::Takeover(component) => format!("a takeover by {component} on {names}"),
@@ -115,7 +130,8 @@ impl Risk {
             all => humanize::list(all.iter().take(3)),
         };
         let verb: &str = if self.is_speculative() { "may" } else { "should" };
-        self.predicts_outage().then(|| format!("{} {verb} break {functions}", self.event_on(&self.nodes)))
+        (self.predicts_outage() && self.trigger != RiskTrigger::Drain)
+            .then(|| format!("{} {verb} break {functions}", self.event_on(&self.nodes)))
     }
 }
 
@@ -150,6 +166,10 @@ pub enum RiskTrigger {
     Restart(String),
     /// This component crashes while its node keeps running.
     Crash(String),
+    /// The node is lost permanently. The risk's object is a workload, which then has this fate.
+    Forecast(Fate),
+    /// The node is drained.
+    Drain,
     /// No fault is needed, or recoup cannot tell which.
     #[default]
     Unknown,

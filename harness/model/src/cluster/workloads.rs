@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 /// Workloads by their names, for example `Deployment kube-system/coredns` or `Pod shop/db`.
 pub type Workloads = BTreeMap<String, Workload>;
 
@@ -22,6 +24,10 @@ pub struct Workload {
     pub is_provisioner: bool,
     /// The pods that have a node, and have neither terminated nor are being deleted.
     pub pods: Vec<Replica>,
+    /// The names of the pods that wait for a node.
+    pub unscheduled: Vec<String>,
+    /// Whether a PodDisruptionBudget for this workload alone demands a ready pod.
+    pub is_protected: bool,
     /// The names of the PVCs that the pods use.
     pub pvcs: BTreeSet<String>,
 }
@@ -38,6 +44,19 @@ pub enum Owner {
     Kubelet,
     /// Nothing: the pod is not replaced.
     Nobody,
+}
+
+/// What a workload must do while a node is away. Afterwards, every workload must have its replicas again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum WorkloadClass {
+    /// The workload has several replicas, or a PodDisruptionBudget that demands one. It must keep serving.
+    MeantToSurvive,
+    /// The workload is a DaemonSet or a static pod. It must work on the other nodes.
+    PerNode,
+    /// The workload has one pod. Its outage is reported.
+    #[default]
+    Single,
 }
 
 /// A pod of a workload.
@@ -58,6 +77,10 @@ pub struct DisruptionBudget {
     pub allowed: usize,
     /// The node of each ready pod that it selects.
     pub nodes: Vec<String>,
+    /// Those pods, for example `shop/web-1`.
+    pub pods: Vec<String>,
+    /// The number of pods that it selects and that are not ready.
+    pub unready: usize,
 }
 
 impl Workload {
@@ -69,6 +92,31 @@ impl Workload {
     /// The nodes that have a ready pod.
     pub fn ready_nodes(&self) -> BTreeSet<&String> {
         self.ready().collect()
+    }
+
+    /// Those of the `nodes` that have a pod, but no ready one.
+    pub fn unready_on(&self, nodes: &BTreeSet<String>) -> Vec<String> {
+        let ready: BTreeSet<&String> = self.ready_nodes();
+        self.pods
+            .iter()
+            .map(|pod| &pod.node)
+            .filter(|node| nodes.contains(*node) && !ready.contains(node))
+            .cloned()
+            .collect()
+    }
+
+    /// The number of pods that exist, with or without a node.
+    pub fn existing(&self) -> usize {
+        self.pods.len() + self.unscheduled.len()
+    }
+
+    /// What the workload must do while a node is away.
+    pub fn class(&self) -> WorkloadClass {
+        match self.desired.unwrap_or(self.existing()) {
+            _ if self.is_per_node() => WorkloadClass::PerNode,
+            replicas if replicas > 1 || self.is_protected => WorkloadClass::MeantToSurvive,
+            _ => WorkloadClass::Single,
+        }
     }
 
     /// Whether each pod serves its own node, and disappears with it.

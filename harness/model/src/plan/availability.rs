@@ -22,9 +22,9 @@ pub(super) fn check(
     let name = &variant.name;
     found.reject_if(settings.of.is_empty(), &of, "needs at least one function, for example [dns]");
     found.reject_if(
-        settings.advisory && settings.of != [ClusterFunction::Workloads],
+        settings.advisory && !settings.of.iter().all(|function| function.is_of_user()),
         format!("{at}.advisory"),
-        "requires `of: [workloads]`",
+        "applies only to `workloads`, `services` and `load-balancers`",
     );
     if let Some(stream) = &settings.stream {
         let at = format!("{at}.stream");

@@ -5,17 +5,17 @@ pub use recoup_suites::SUITES;
 use super::{Plan, from_suite::load, selects};
 use crate::yaml::{Problem, SuiteError};
 
-/// The id suffix of variants that reproduce an incident and are expected to fail.
-const UNSAFE: &str = "/unsafe";
+/// The ID suffixes of the plans that are expected to fail, and of the plan that keeps a node off for many minutes.
+const ONLY_BY_NAME: [&str; 2] = ["/unsafe", "failover/eviction"];
 
 /// The built-in plans that a healthy cluster passes, in order.
 pub fn builtin() -> Result<Vec<Plan>, SuiteError> {
-    with_unsafe().map(|all| all.into_iter().filter(|plan| !is_unsafe(plan)).collect())
+    with_unsafe().map(|all| all.into_iter().filter(|plan| !runs_only_by_name(plan)).collect())
 }
 
-/// Whether a built-in plan is expected to fail, and therefore runs only if it is selected by its full id.
-pub fn is_unsafe(plan: &Plan) -> bool {
-    plan.id.ends_with(UNSAFE)
+/// Whether a built-in plan runs only if it is selected by its full ID.
+pub fn runs_only_by_name(plan: &Plan) -> bool {
+    ONLY_BY_NAME.iter().any(|suffix| plan.id.ends_with(suffix))
 }
 
 /// The built-in scenarios of game days.

@@ -2,7 +2,11 @@
 
 use super::probe::{Layout, Rate, Stream};
 use crate::{
-    cluster::{function::ClusterFunction, observation::Observation, topology::Node},
+    cluster::{
+        function::{Attempts, ClusterFunction, Scope},
+        observation::Observation,
+        topology::Node,
+    },
     plan::{Plan, ResolvedPlan},
     suite::{Assertion, Milestone, Pattern},
 };
@@ -12,23 +16,8 @@ const MAX_NODES: usize = 20;
 
 /// The rate of a function's streams.
 fn rate(function: ClusterFunction) -> Rate {
-    match function {
-        ClusterFunction::NewPods | ClusterFunction::Scheduler => Rate::millis(5000, 20_000),
-        // The namespace controller waits for 5 s, and then sends two requests for each kind.
-        ClusterFunction::NamespaceDeletion => Rate::millis(15_000, 30_000),
-        // Each attempt may create a disk in a cloud.
-        ClusterFunction::Volumes => Rate::millis(20_000, 45_000),
-        ClusterFunction::CertificateSigning | ClusterFunction::LogsAndExec => Rate::millis(6000, 15_000),
-        _ if function.is_operation() => Rate::millis(4000, 15_000),
-        ClusterFunction::AggregatedApis | ClusterFunction::Webhooks => Rate::millis(1000, 6000),
-        ClusterFunction::AddOns | ClusterFunction::Workloads => Rate::millis(2000, 3000),
-        ClusterFunction::PodNetwork | ClusterFunction::NodePorts | ClusterFunction::Ingress => {
-            Rate::millis(1000, 2000)
-        }
-        ClusterFunction::Heartbeats | ClusterFunction::Rejoin => Rate::millis(2000, 3000),
-        // If one of three servers is dead, 30 requests in 10 s all miss it with a probability of 1 in 190,000.
-        _ => Rate::millis(333, 2000),
-    }
+    let Attempts { period, timeout, .. } = function.properties().attempts;
+    Rate::millis(period, timeout)
 }
 
 /// The streams of `functions` on a cluster with these nodes. `turn` is the node that the experiment takes away.
@@ -38,25 +27,21 @@ pub(crate) fn streams(
     unrouted: &[String],
     turn: Option<&Node>,
 ) -> Vec<Stream> {
-    use ClusterFunction::*;
-
     let layout = Layout { nodes, unrouted };
     let workers: Vec<String> = layout.workers().filter(|worker| !unrouted.contains(worker)).collect();
-    // Pods also run on control plane nodes, so they must work there after a reboot.
     let rebooted: Option<&String> = turn.map(|node| &node.name).filter(|node| {
-        functions.contains(&PodNetwork) && !workers.contains(node) && !unrouted.contains(node)
+        functions.contains(&ClusterFunction::PodNetwork)
+            && !workers.contains(node)
+            && !unrouted.contains(node)
     });
     let mut all: Vec<Stream> = Vec::new();
     for &function in functions {
-        let nodes: Vec<Option<String>> = match function {
-            _ if function.is_cluster_wide() => vec![None],
-            // The probe `workload` has the streams of `applications`.
-            _ if function.is_per_object() || function == Applications => Vec::new(),
-            Heartbeats | Rejoin => layout.all().map(Some).collect(),
-            Dns | PodNetwork | LogsAndExec => {
-                rebooted.into_iter().chain(&workers).cloned().map(Some).collect()
-            }
-            _ => workers.iter().cloned().map(Some).collect(),
+        let nodes: Vec<Option<String>> = match function.properties().scope {
+            Scope::Cluster => vec![None],
+            Scope::Objects | Scope::EchoPods => Vec::new(),
+            Scope::Nodes => layout.all().map(Some).collect(),
+            Scope::WorkersAndTarget => rebooted.into_iter().chain(&workers).cloned().map(Some).collect(),
+            Scope::Workers => workers.iter().cloned().map(Some).collect(),
         };
         let observations =
             nodes.into_iter().take(MAX_NODES).map(|node| Observation::Function { function, node });

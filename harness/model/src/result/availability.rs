@@ -36,8 +36,13 @@ pub struct Availability {
     pub cluster: String,
     /// The cluster's Kubernetes version.
     pub kubernetes: String,
-    /// The verdict.
+    /// The verdict on the control plane and the applications together.
     pub verdict: AvailabilityVerdict,
+    /// The verdict without the user's applications. `failures` and `causes` explain it.
+    pub control_plane: AvailabilityVerdict,
+    /// The result for the user's applications, if the cluster has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applications: Option<Applications>,
     /// One row for each loss of nodes.
     pub rows: Vec<Row>,
     /// What failed.
@@ -69,6 +74,20 @@ impl Availability {
     pub fn row_of(&self, experiment: &str) -> Option<&Row> {
         self.rows.iter().find(|row| row.experiments.iter().any(|id| id == experiment))
     }
+}
+
+/// What the losses of nodes did to the user's applications. `coverage` has each outage.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Applications {
+    /// The workloads that have failed an experiment, or whose Services have.
+    pub failed: Vec<String>,
+    /// Whether a result is inconclusive.
+    pub inconclusive: bool,
+    /// The number of workers that were taken away.
+    pub tested_workers: usize,
+    /// The number of workers.
+    pub workers: usize,
 }
 
 /// How an experiment took nodes away.

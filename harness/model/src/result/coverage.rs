@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     cluster::{
-        discovery::{FunctionGap, Placement},
+        discovery::{FunctionGap, Placement, is_zero},
         function::ClusterFunction,
         risk::{Risk, RiskTrigger},
         topology::Fingerprint,
     },
-    time::Span,
+    time::{Offset, Span},
 };
 
 /// What one experiment did not test, and which workloads it interrupted.
@@ -25,30 +25,77 @@ pub struct Coverage {
     pub instance: String,
     /// The functions that were absent, already broken or not measurable.
     pub gaps: Vec<FunctionGap>,
-    /// The workloads that had no ready pod.
+    /// The workloads that had no ready pod, or did not get their replicas back.
     pub workloads: Vec<WorkloadOutage>,
+    /// The periods in which requests to the user's Services and load balancers failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<RequestLoss>,
 }
 
-/// A period in which a workload had no ready pod.
+impl Coverage {
+    /// Whether there is nothing to report.
+    pub fn is_empty(&self) -> bool {
+        self.gaps.is_empty() && self.workloads.is_empty() && self.requests.is_empty()
+    }
+}
+
+/// A period in which requests to a Service or a load balancer failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RequestLoss {
+    /// For example `Service shop/web` or `LoadBalancer shop/web`.
+    pub object: String,
+    /// The workload behind the Service.
+    pub workload: String,
+    /// When the first failed request was sent.
+    pub from: Offset,
+    /// The phase in which the period began.
+    pub phase: OutagePhase,
+    /// The length of the period.
+    pub duration: Span,
+    /// The share of the period's requests that failed.
+    pub percent: usize,
+    /// The forecast for the workload without the lost node, with its fix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<String>,
+    /// Whether the period has failed the experiment.
+    pub failed: bool,
+}
+
+impl fmt::Display for RequestLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let RequestLoss { object, percent, duration, .. } = self;
+        write!(f, "{object} lost {percent} % of its requests for {:.0} s", duration.0.as_secs_f64())
+    }
+}
+
+/// What an experiment did to a workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WorkloadOutage {
     /// For example `StatefulSet shop/db`.
     pub object: String,
+    /// When the workload first had no ready pod, or else when it lost a replica.
+    #[serde(default)]
+    pub from: Offset,
     /// For how long it had no ready pod, in total.
     pub duration: Span,
     /// Whether it had a ready pod again when observation ended.
     pub recovered: bool,
+    /// How many of its replicas had not returned by then.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub missing: usize,
     /// How its pods were placed.
     pub placement: Placement,
-}
-
-impl fmt::Display for WorkloadOutage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let WorkloadOutage { object, duration, placement, .. } = self;
-        let end: &str = if self.recovered { "" } else { " and did not recover" };
-        write!(f, "{object} had no ready pod for {:.0} s{end}, because {placement}", duration.0.as_secs_f64())
-    }
+    /// Why a pod was not ready, according to its status and its events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+    /// The forecast that has predicted the outage, with its fix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<String>,
+    /// Whether the outage has failed the experiment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed: bool,
 }
 
 /// When a function failed.
@@ -180,6 +227,11 @@ impl RiskResult {
 
     /// Whether the risk keeps recoup from calling the cluster highly available.
     pub fn is_open(&self) -> bool {
-        self.risk.predicts_outage() && self.risk.accepted.is_none() && self.status != RiskStatus::NotConfirmed
+        // The verdict on the applications follows from what their workloads did.
+        let is_of_workload: bool = self.risk.is_forecast() || self.risk.trigger == RiskTrigger::Drain;
+        self.risk.predicts_outage()
+            && !is_of_workload
+            && self.risk.accepted.is_none()
+            && self.status != RiskStatus::NotConfirmed
     }
 }

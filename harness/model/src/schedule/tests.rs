@@ -60,7 +60,11 @@ impl World {
     }
 
     fn add_budget(&mut self, name: &str, allowed: usize, nodes: &[&str]) {
-        let budget = DisruptionBudget { allowed, nodes: nodes.iter().map(ToString::to_string).collect() };
+        let budget = DisruptionBudget {
+            allowed,
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            ..DisruptionBudget::default()
+        };
         self.inventory.budgets.insert(format!("PodDisruptionBudget shop/{name}"), budget);
     }
 
@@ -220,7 +224,7 @@ fn a_renamed_copy_of_a_failover_suite_has_the_same_consent_guards_and_budgets() 
     busy.inventory.own_hosts.insert("cp1".into());
     busy.risks = vec![boot_risk(&["w2", "w3"])];
     let suites = Vec::from_iter(SUITES.iter().filter(|(_, text)| text.contains("name: failover/")));
-    assert_eq!(suites.len(), 4);
+    assert_eq!(suites.len(), 5);
     for (name, text) in suites {
         let [original, copy] = [(*text).to_owned(), text.replace("name: failover/", "name: mine/x")]
             .map(|text| from_suite::load(name, &text).unwrap().remove(0));

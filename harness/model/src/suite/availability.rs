@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Assertion, Pattern};
-use crate::{cluster::function::ClusterFunction, time::Span};
+use crate::{
+    cluster::function::{ClusterFunction, Scope},
+    time::Span,
+};
 
 /// The settings of `available` and `recovers`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,7 +21,8 @@ pub struct Availability {
     /// (default false). Otherwise, such an experiment cannot pass.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
-    /// If `true`, an outage is only reported, unless the run has `--strict` (default false). Requires `of: [workloads]`.
+    /// If `true`, the outage of a single pod during the fault is only reported, unless the run has `--strict` (default
+    /// false). Applies to `workloads`, `services` and `load-balancers`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub advisory: bool,
     /// One of your own streams, which is tested instead of the echo pods. Requires `of: [applications]`.
@@ -60,7 +64,7 @@ impl Availability {
             let own = format!("health/{}", function.key());
             match function {
                 ClusterFunction::Api => all.extend([own, "api/*/lb/reused".to_owned()]),
-                _ if function.is_cluster_wide() => all.push(own),
+                _ if function.properties().scope == Scope::Cluster => all.push(own),
                 ClusterFunction::Applications => all.push("workload/service/*".to_owned()),
                 ClusterFunction::Rejoin => all.extend([
                     format!("{own}/@target"),

@@ -3,7 +3,9 @@
 use recoup_model::{
     cluster::{discovery::GapState, function::ClusterFunction},
     humanize,
-    result::availability::{Availability, AvailabilityFailure, AvailabilityVerdict, LossType, Missing},
+    result::availability::{
+        Applications, Availability, AvailabilityFailure, AvailabilityVerdict, LossType, Missing,
+    },
 };
 
 use super::names;
@@ -11,7 +13,48 @@ use crate::text::sentence;
 
 const SOUND: &str = "no function depends on a single tested node, and every node came back";
 
+/// The number of workloads that the conclusion names.
+const NAMED: usize = 4;
+
 pub(crate) fn conclusion(found: &Availability) -> String {
+    let details: String = of_control_plane(found);
+    let [overall, own] = match found.control_plane {
+        AvailabilityVerdict::HighlyAvailable => ["Highly available", "is highly available"],
+        AvailabilityVerdict::PartlyTested => ["Partly tested", "is partly tested"],
+        AvailabilityVerdict::NotHighlyAvailable => ["Not highly available", "is not highly available either"],
+        AvailabilityVerdict::NotConfirmed => {
+            ["High availability is not confirmed", "is not confirmed to be highly available"]
+        }
+    };
+    let Some(Applications { failed, inconclusive, tested_workers, workers }) = &found.applications else {
+        return format!("{overall}: {details}");
+    };
+    let tested: String = if *workers == 0 {
+        String::new()
+    } else {
+        format!(" ({tested_workers} of {} tested)", humanize::count(*workers, "worker"))
+    };
+    if !failed.is_empty() {
+        let more: Option<String> = (failed.len() > NAMED).then(|| format!("{} more", failed.len() - NAMED));
+        let names: String = humanize::list(failed.iter().take(NAMED).cloned().chain(more));
+        format!(
+            "Not highly available: {names} did not survive the loss or the return of a node{tested}. The control plane {own}: {details}"
+        )
+    } else if found.verdict != found.control_plane {
+        format!(
+            "High availability is not confirmed: the result for the applications is incomplete{tested}. The control plane {own}: {details}"
+        )
+    } else if *inconclusive {
+        format!("{overall}: {details}")
+    } else {
+        format!(
+            "{overall}: {details} The applications that are meant to survive did, and all came back{tested}."
+        )
+    }
+}
+
+/// What follows the verdict on the control plane.
+fn of_control_plane(found: &Availability) -> String {
     // The same members are missing whichever node is lost, and each experiment's result says so.
     let is_quorum =
         |failure: &&AvailabilityFailure| matches!(failure, AvailabilityFailure::QuorumLoss { .. });
@@ -35,16 +78,16 @@ pub(crate) fn conclusion(found: &Availability) -> String {
     let reboots: &str = if found.isolated { " Reboots were not tested." } else { "" };
     let broken: String = already_broken(found);
     let sound = format!("{accepted}{SOUND}.{reboots}{broken}");
-    let open: String = match found.verdict {
-        AvailabilityVerdict::HighlyAvailable => return format!("Highly available: {sound}"),
+    match found.control_plane {
+        AvailabilityVerdict::HighlyAvailable => sound,
         AvailabilityVerdict::PartlyTested => {
-            return format!("Partly tested: {sound} The selected experiments do not cover {missing}.");
+            format!("{sound} The selected experiments do not cover {missing}.")
         }
         AvailabilityVerdict::NotHighlyAvailable if others.is_empty() => {
-            return format!("Not highly available: {failures}.");
+            format!("{failures}.")
         }
         AvailabilityVerdict::NotHighlyAvailable => {
-            return format!("Not highly available: {failures}. In addition, {others}.");
+            format!("{failures}. In addition, {others}.")
         }
         AvailabilityVerdict::NotConfirmed if !others.is_empty() => {
             format!("no function failed, but {others}.")
@@ -54,8 +97,7 @@ pub(crate) fn conclusion(found: &Availability) -> String {
             format!("{host}there is no complete result for {missing}.{broken}")
         }
         AvailabilityVerdict::NotConfirmed => format!("{}. Otherwise, {sound}", why_open(found)),
-    };
-    format!("High availability is not confirmed: {open}")
+    }
 }
 
 /// Why a cluster whose nodes have all passed is not called highly available.
@@ -88,7 +130,7 @@ fn describe_missing(found: &Availability, missing: &Missing) -> String {
         Missing::Row { row } if found.rows[*row].loss.r#type == LossType::PowerCut => {
             "the power cut".to_owned()
         }
-        Missing::Row { row } if found.verdict == AvailabilityVerdict::PartlyTested => {
+        Missing::Row { row } if found.control_plane == AvailabilityVerdict::PartlyTested => {
             format!("all functions without {}", names::label(found, &found.rows[*row].loss))
         }
         Missing::Row { row } => names::label(found, &found.rows[*row].loss),

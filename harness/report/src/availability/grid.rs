@@ -3,10 +3,7 @@
 
 use recoup_model::{
     cluster::function::ClusterFunction,
-    result::{
-        Verdict,
-        availability::{Availability, Cell, CellState, LossType, Row},
-    },
+    result::availability::{Availability, Cell, CellState, LossType, Row},
 };
 
 use super::names;
@@ -20,34 +17,6 @@ pub(super) struct Grid<'t> {
     columns: Vec<ClusterFunction>,
     /// The label and the cells of each row.
     pub rows: Vec<(String, Vec<&'t Cell>)>,
-}
-
-/// The heading of a column, in two lines.
-fn heading(function: ClusterFunction) -> [&'static str; 2] {
-    match function {
-        ClusterFunction::Api => ["", "API"],
-        ClusterFunction::InClusterApi => ["in-cluster", "API"],
-        ClusterFunction::Controllers => ["", "controllers"],
-        ClusterFunction::Scheduler => ["", "scheduler"],
-        ClusterFunction::Heartbeats => ["", "heartbeats"],
-        ClusterFunction::NewPods => ["new", "pods"],
-        ClusterFunction::ServiceRouting => ["Service", "routing"],
-        ClusterFunction::Dns => ["", "DNS"],
-        ClusterFunction::NewNames => ["new", "names"],
-        ClusterFunction::Applications => ["", "apps"],
-        ClusterFunction::PodNetwork => ["pod", "network"],
-        ClusterFunction::AddOns => ["", "add-ons"],
-        ClusterFunction::AggregatedApis => ["aggregated", "APIs"],
-        ClusterFunction::Webhooks => ["", "webhooks"],
-        ClusterFunction::CertificateSigning => ["certificate", "signing"],
-        ClusterFunction::LogsAndExec => ["logs,", "exec"],
-        ClusterFunction::NamespaceDeletion => ["namespace", "deletion"],
-        ClusterFunction::NodePorts => ["node", "ports"],
-        ClusterFunction::Volumes => ["", "volumes"],
-        ClusterFunction::Ingress => ["", "ingress"],
-        ClusterFunction::Workloads => ["", "workloads"],
-        ClusterFunction::Rejoin => ["", "rejoin"],
-    }
 }
 
 /// The text of a cell. A failure has the numbers of the entries that explain it.
@@ -65,13 +34,14 @@ pub(super) fn text(cell: &Cell) -> String {
     }
 }
 
-/// The verdict whose colour a cell has.
-pub(super) fn colour(cell: &Cell) -> Verdict {
+/// The CSS class of a cell.
+pub(super) fn class(cell: &Cell) -> &'static str {
     match cell.state {
-        CellState::Worked | CellState::Accepted => Verdict::Pass,
-        CellState::Failed => Verdict::Fail,
-        CellState::Inconclusive => Verdict::Inconclusive,
-        CellState::Broken | CellState::NotTested => Verdict::Skipped,
+        CellState::Worked if cell.outage.0.is_zero() => "pass",
+        CellState::Worked | CellState::Accepted => "interrupted",
+        CellState::Failed => "fail",
+        CellState::Inconclusive => "inconclusive",
+        CellState::Broken | CellState::NotTested => "skipped",
     }
 }
 
@@ -91,7 +61,8 @@ impl<'t> Grid<'t> {
 
     /// The headings in one line each.
     pub fn headings(&self) -> Vec<String> {
-        let functions = self.columns.iter().map(|function| heading(*function).join(" ").trim().to_owned());
+        let functions =
+            self.columns.iter().map(|function| function.properties().heading.join(" ").trim().to_owned());
         std::iter::once(FIRST_COLUMN.to_owned()).chain(functions).collect()
     }
 
@@ -99,7 +70,7 @@ impl<'t> Grid<'t> {
     pub fn text(&self) -> String {
         let head = |first: &str, index: usize| -> Vec<String> {
             std::iter::once(first)
-                .chain(self.columns.iter().map(|function| heading(*function)[index]))
+                .chain(self.columns.iter().map(|function| function.properties().heading[index]))
                 .map(str::to_owned)
                 .collect()
         };

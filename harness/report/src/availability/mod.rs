@@ -5,16 +5,17 @@ mod conclusion;
 mod fixes;
 mod grid;
 mod names;
+mod outages;
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use maud::{Markup, html};
 use recoup_model::{
-    cluster::{function::ClusterFunction, topology::Fingerprint},
+    cluster::function::ClusterFunction,
     humanize,
     result::{
         AssertionResult, ExperimentResult, Measure, ReasonKind, RunResult, Verdict,
-        availability::{Availability, LossType, NodeLoss, Origin},
+        availability::{Availability, NodeLoss, Origin},
         coverage::{OutagePhase, RiskResult},
     },
 };
@@ -22,16 +23,23 @@ use recoup_model::{
 pub(crate) use self::{
     conclusion::conclusion,
     fixes::{describe_outages, identity},
+    names::label,
+    outages::covered,
 };
 use self::{
     fixes::{Fix, fixes},
     grid::Grid,
+    outages::{Notice, notices},
 };
-use crate::text::{escape, head, prose, sentence, wrap_at};
+use crate::{
+    html::overview::overview,
+    text::{escape, head, prose, section, wrap_at},
+};
 
 const FIXES: &str = "What to fix, most severe first:";
-/// The number of workloads in the terminal and in Markdown. report.html and results.json have all of them.
-const LISTED_WORKLOADS: usize = 10;
+const NOTICES: &str = "What users would have noticed:";
+/// The number of outages in the terminal and in Markdown. report.html and results.json have all of them.
+const LISTED_OUTAGES: usize = 10;
 
 /// Whether the experiment has a row, so that the causes of its failures are listed above the table.
 pub(crate) fn has_row(result: &ExperimentResult) -> bool {
@@ -67,9 +75,7 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         let longest = result
             .assertions
             .iter()
-            .filter(|assertion| {
-                assertion.function().is_some_and(|function| function != ClusterFunction::Workloads)
-            })
+            .filter(|assertion| assertion.function().is_some_and(|function| !function.is_of_user()))
             .max_by_key(|assertion| assertion.duration())?;
         let Some(Measure::Measured { value, .. }) = longest.measure else {
             return Some("no function had an outage".to_owned());
@@ -113,8 +119,28 @@ fn headline(run: &RunResult, found: &Availability) -> String {
     }
 }
 
-/// The accepted outages, the workloads without a ready pod, and what was not tested.
-fn notes(run: &RunResult, found: &Availability, max_workloads: usize) -> Vec<String> {
+/// The first `limit` outages, each with a mark if it has failed the run.
+fn listed(all: Vec<Notice>, limit: usize) -> Vec<String> {
+    let more = (all.len() > limit)
+        .then(|| format!("report.html lists {}.", humanize::count(all.len() - limit, "further outage")));
+    let mark = |Notice { failed, text, .. }: Notice| if failed { format!("FAIL: {text}") } else { text };
+    all.into_iter().take(limit).map(mark).chain(more).collect()
+}
+
+/// The outages that have failed the run, and the others. A report file has the others after its tables, where
+/// `recoup verify` expects their numbers.
+fn split_notices(run: &RunResult, found: &Availability, limit: usize) -> [Vec<String>; 2] {
+    let (failed, others): (Vec<Notice>, Vec<Notice>) =
+        notices(run, found).into_iter().partition(|notice| notice.failed);
+    [failed, others].map(|all| listed(all, limit))
+}
+
+fn bullet(text: &str, width: usize) -> String {
+    wrap_at(text, "  ", width).replacen(' ', "-", 1)
+}
+
+/// The accepted outages, the other `outages`, and what was not tested.
+fn notes(found: &Availability, outages: Vec<String>) -> Vec<String> {
     let when = |experiment: &str, phase: OutagePhase| names::when(found, experiment, phase);
     let accepted = found.accepted.iter().map(|RiskResult { risk, outages, .. }| {
         let reason: &str = risk.accepted.as_deref().unwrap_or_default().trim_end_matches('.');
@@ -124,35 +150,7 @@ fn notes(run: &RunResult, found: &Availability, max_workloads: usize) -> Vec<Str
             risk.evidence
         )
     });
-    let mut notes: Vec<String> = accepted.collect();
-    let mut workloads: Vec<String> = Vec::new();
-    for coverage in &run.coverage {
-        let is_of_another = |cluster: &Fingerprint| {
-            cluster.instance == coverage.instance
-                && (&cluster.cluster, &cluster.kubernetes) != (&found.cluster, &found.kubernetes)
-        };
-        let Some(row) =
-            found.row_of(&coverage.experiment).filter(|_| !run.clusters.iter().any(is_of_another))
-        else {
-            continue;
-        };
-        // The row of the worker has the workloads that a reboot interrupts.
-        let outages = coverage
-            .workloads
-            .iter()
-            .filter(|outage| row.loss.r#type != LossType::Overlap || !outage.recovered);
-        workloads.extend(outages.map(|outage| {
-            sentence(&format!("{}, {outage}", when(&coverage.experiment, OutagePhase::DuringFault)))
-        }));
-    }
-    if workloads.len() > max_workloads {
-        let others: usize = workloads.drain(max_workloads..).count();
-        workloads.push(format!(
-            "report.html lists {}.",
-            humanize::count(others, "further outage") + " of workloads"
-        ));
-    }
-    notes.extend(workloads);
+    let mut notes: Vec<String> = accepted.chain(outages).collect();
     notes.extend(found.gaps.iter().map(|gap| format!("Not tested: {gap}.")));
     notes
 }
@@ -161,6 +159,13 @@ fn notes(run: &RunResult, found: &Availability, max_workloads: usize) -> Vec<Str
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
     let mut out = String::new();
     for found in &run.availability {
+        let mut outages: Vec<Notice> = notices(run, found);
+        outages.sort_by_key(|notice| (!notice.failed).then_some(Reverse(notice.duration)));
+        out += &section(
+            &format!("{NOTICES}\n"),
+            listed(outages, LISTED_OUTAGES).iter().map(|notice| bullet(notice, width)),
+            "\n",
+        );
         out += &(wrap_at(&headline(run, found), "", width) + "\n");
         let fixes: Vec<Fix> = fixes(found);
         if !fixes.is_empty() {
@@ -178,8 +183,8 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
         let grids: Vec<Grid<'_>> = Grid::all(found);
         out.extend(grids.iter().map(|grid| grid.text() + "\n"));
         out += &(wrap_at(&grid::legend(found), "", width) + "\n");
-        let notes: Vec<String> = notes(run, found, LISTED_WORKLOADS);
-        out.extend(notes.iter().map(|note| wrap_at(note, "  ", width).replacen(' ', "-", 1)));
+        let notes: Vec<String> = notes(found, Vec::new());
+        out.extend(notes.iter().map(|note| bullet(note, width)));
         out.extend((!notes.is_empty()).then_some("\n"));
     }
     out
@@ -188,6 +193,12 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
 pub(crate) fn markdown(run: &RunResult) -> String {
     let mut out = String::new();
     for found in &run.availability {
+        let [failed, others] = split_notices(run, found, LISTED_OUTAGES);
+        out += &section(
+            &format!("{NOTICES}\n\n"),
+            failed.iter().map(|notice| format!("- {}\n", escape(notice))),
+            "\n",
+        );
         out += &format!("**{}**\n\n", escape(&headline(run, found)));
         let fixes: Vec<Fix> = fixes(found);
         out.extend((!fixes.is_empty()).then(|| format!("{FIXES}\n\n")));
@@ -209,7 +220,7 @@ pub(crate) fn markdown(run: &RunResult) -> String {
             out.push('\n');
         }
         out += &format!("{}\n\n", escape(&grid::legend(found).replace('`', "\"")));
-        out.extend(notes(run, found, LISTED_WORKLOADS).iter().map(|note| format!("- {}\n\n", escape(note))));
+        out.extend(notes(found, others).iter().map(|note| format!("- {}\n\n", escape(note))));
     }
     out
 }
@@ -219,7 +230,13 @@ pub(crate) fn html(run: &RunResult) -> Markup {
         @for found in &run.availability {
             @let fixes = fixes(found);
             @let grids = Grid::all(found);
+            @let [failed, others] = split_notices(run, found, usize::MAX);
             h2 { (headline(run, found)) }
+            (overview(run, found))
+            @if !failed.is_empty() {
+                p { (NOTICES) }
+                ul { @for notice in &failed { li { (prose(notice)) } } }
+            }
             @if !fixes.is_empty() {
                 p { (FIXES) }
                 ol {
@@ -236,7 +253,7 @@ pub(crate) fn html(run: &RunResult) -> Markup {
                             tr {
                                 td { (label) }
                                 @for cell in cells {
-                                    td title=(cell.detail) { span class=(grid::colour(cell).to_string().to_lowercase()) { (grid::text(cell)) } }
+                                    td title=(cell.detail) { span class=(grid::class(cell)) { (grid::text(cell)) } }
                                 }
                             }
                         }
@@ -244,7 +261,7 @@ pub(crate) fn html(run: &RunResult) -> Markup {
                 }
             }
             p.quiet { (prose(&grid::legend(found))) }
-            ul { @for note in notes(run, found, usize::MAX) { li { (prose(&note)) } } }
+            ul { @for note in notes(found, others) { li { (prose(&note)) } } }
         }
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn nodes(found: &Availability, nodes: &[String]) -> String {
 }
 
 /// The text in the first column of a row.
-pub(super) fn label(found: &Availability, loss: &NodeLoss) -> String {
+pub(crate) fn label(found: &Availability, loss: &NodeLoss) -> String {
     match loss.r#type {
         LossType::Nodes => nodes(found, &loss.nodes),
         LossType::Overlap => format!("{} + {}", nodes(found, &loss.rebooted), nodes(found, &loss.nodes)),

@@ -5,6 +5,7 @@ mod check;
 mod distributions;
 mod load;
 mod mesh;
+pub(crate) mod overview;
 mod page;
 mod repetition;
 mod requests;

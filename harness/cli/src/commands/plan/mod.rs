@@ -136,7 +136,9 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
             risks,
             ..ResolvedPlan::predicted(plan.for_control_planes(settings.control_planes as usize), &settings)
         };
-        json.push(outlook.json(&plan, inspection)?);
+        if *output == args::Format::Json {
+            json.push(outlook.json(&plan, inspection)?);
+        }
         blocks.push(describe_plan(&plan, &outlook, profile, &settings, source.cluster.as_deref())?);
         runnable.extend(outlook.will_run().then_some(plan));
     }
@@ -148,6 +150,16 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
         !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
     };
     text.extend(blocks.chunk_by(is_variant).map(lay_out));
+    if args.state.strict || plans.iter().any(Plan::tests_rejoin) {
+        let mut distinct: Vec<&Inspection> = inspections.values().collect();
+        distinct.dedup_by_key(|inspection| &inspection.cluster);
+        text.extend(
+            distinct.into_iter().map(|inspection| recoup_report::forecast_text(inspection, is_verbose())),
+        );
+        text.extend((!is_named).then_some(
+            "With --context NAME, this command forecasts what the loss of a node does to your workloads.\n",
+        ));
+    }
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.node_agent {
         text +=
@@ -178,10 +190,7 @@ fn gate(
         .flat_map(|source| &source.cluster)
         .any(|cluster| cluster.fingerprint().nodes.is_empty());
     let (exit, why) = if is_strict && has_open_risk {
-        (
-            Exit::Failed,
-            "The cluster has risks that are not accepted, which fails with --strict. They are listed first.",
-        )
+        (Exit::Failed, "The cluster has risks that are not accepted, which fails with --strict.")
     } else if has_failed_read && (is_strict || lacks_nodes || plans.iter().any(Plan::tests_rejoin)) {
         (
             Exit::Inconclusive,

@@ -122,6 +122,7 @@ impl Outlook {
         value["untested"] = json!(plan.untested);
         if let Some(inspection) = inspection {
             value["risks"] = json!(inspection.risks);
+            value["forecasts"] = json!(inspection.forecasts);
             value["uninspected"] = json!(inspection.uninspected);
             value["unread"] = json!(inspection.unread);
         }

@@ -1,67 +1,58 @@
-//! Checks that a node sends heartbeats, and that it does the same work as before the fault.
+//! Checks that a node does the same work as before the fault.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
     sync::{Mutex, PoisonError},
-    time::Duration,
 };
 
 use recoup_model::{
     cluster::{
-        observation::{Failure, FailureCause},
+        observation::FailureCause,
         ports::ETCD_PEER_PORT,
         topology::{Node, NodeRole},
     },
     humanize,
 };
-use serde_json::Value;
-use tokio::time::Instant;
 
-use super::any_server::{AttemptApi, pending};
-use crate::kubernetes::{
-    client::failure::observer,
-    objects::json::{is_ready, items, text},
-    state::KubernetesCluster,
-    workload::names::pods_in,
-};
+use super::{any_server::AttemptApi, prelude::*};
+use crate::kubernetes::{objects::json::is_ready, workload::names::pods_in};
 
 const NOT_READY: &str = "the node is not ready";
 const NOT_AN_ENDPOINT: &str = "the Service kubernetes does not use its API server";
 const ETCD_NOT_RUNNING: &str = "etcd is not running";
 
-/// What earlier attempts saw, by node.
 #[derive(Default)]
-pub(super) struct NodeChecks {
-    /// The last `renewTime` of the node's Lease, and when recoup first read that value.
-    renewals: Mutex<BTreeMap<String, (String, Instant)>>,
-    /// The problems that the node had before the fault. They are not the result of a reboot.
+pub struct Rejoin {
+    /// The problems that each node had before the fault. They are not the result of a reboot.
     known_problems: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
 
-impl NodeChecks {
-    /// Fails if the kubelet has missed a renewal, which is due after a quarter of the Lease's duration:
-    /// <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
-    pub async fn check_heartbeat(&self, api: &AttemptApi, node: &str) -> Result<(), Failure> {
-        let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
-        let lease = api.retry(|| api.read(&path)).await?;
-        let renewed = text(&lease["spec"]["renewTime"]);
-        let mut renewals = self.renewals.lock().unwrap_or_else(PoisonError::into_inner);
-        let (known, since) =
-            renewals.entry(node.to_owned()).or_insert_with(|| (String::new(), Instant::now()));
-        if known != renewed {
-            (*known, *since) = (renewed.to_owned(), Instant::now());
-        }
-        if since.elapsed() * 2
-            > Duration::from_secs(lease["spec"]["leaseDurationSeconds"].as_u64().unwrap_or(40))
-        {
-            return Err(pending("the kubelet did not renew the node's Lease"));
-        }
-        Ok(())
+#[async_trait]
+impl Probe for Rejoin {
+    fn permissions() -> &'static [Permission] {
+        &[]
     }
 
+    async fn open(opening: &mut Opening<'_>) -> Result<Self, Unopened> {
+        opening.await_first_success(Self::default()).await
+    }
+
+    async fn attempt(
+        &self,
+        Tester { cluster, api, subject: node, .. }: &Tester<'_>,
+    ) -> Result<Observed, Failure> {
+        match cluster.power.as_ref().and_then(|power| power.api_server_of(node)) {
+            Some(server) => self.check_controller(cluster, api, node, server).await?,
+            None => self.check_share(cluster, api, cluster.node(node)?).await?,
+        }
+        Ok(Observed::Answered)
+    }
+}
+
+impl Rejoin {
     /// Fails if the node has a problem that it did not have in the first attempt.
-    pub async fn check_share(
+    async fn check_share(
         &self,
         cluster: &KubernetesCluster,
         api: &AttemptApi,
@@ -83,9 +74,9 @@ impl NodeChecks {
         self.reject_new(&node.name, &problems)
     }
 
-    /// Like [`NodeChecks::check_share`], for a control plane host that has no Node object. Its API server listens at
+    /// Like [`Rejoin::check_share`], for a control plane host that has no Node object. Its API server listens at
     /// `server`.
-    pub async fn check_controller(
+    async fn check_controller(
         &self,
         cluster: &KubernetesCluster,
         api: &AttemptApi,

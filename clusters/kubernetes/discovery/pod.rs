@@ -1,0 +1,262 @@
+//! The fields of a pod that matter for its workload. Only these are parsed, because a cluster may have many thousand pods.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{Affinity, Probe, Toleration, TopologySpreadConstraint},
+    apimachinery::pkg::util::intstr::IntOrString,
+};
+use recoup_model::{
+    cluster::workloads::{Owner, Replica},
+    history::parse_quantity,
+};
+use serde::{Deserialize, de::IgnoredAny};
+
+/// The labels of an object, or a selector that requires each of them.
+pub type Labels = BTreeMap<String, String>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Pod {
+    pub metadata: Metadata,
+    pub spec: Spec,
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Metadata {
+    pub name: String,
+    pub namespace: String,
+    pub resource_version: String,
+    pub labels: Labels,
+    owner_references: Vec<OwnerReference>,
+    deletion_timestamp: Option<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OwnerReference {
+    kind: String,
+    name: String,
+    controller: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Spec {
+    pub node_name: String,
+    pub priority: i32,
+    pub priority_class_name: String,
+    pub preemption_policy: Option<String>,
+    pub restart_policy: Option<String>,
+    pub scheduler_name: Option<String>,
+    pub containers: Box<[Container]>,
+    init_containers: Box<[Container]>,
+    overhead: Resources,
+    resources: Requirements,
+    pub resource_claims: Vec<IgnoredAny>,
+    pub volumes: Box<[Volume]>,
+    pub node_selector: Labels,
+    pub affinity: Option<Box<Affinity>>,
+    pub tolerations: Box<[Toleration]>,
+    pub topology_spread_constraints: Box<[TopologySpreadConstraint]>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Container {
+    pub name: String,
+    pub image: String,
+    pub image_pull_policy: String,
+    restart_policy: Option<String>,
+    resources: Requirements,
+    pub ports: Box<[Port]>,
+    pub readiness_probe: Option<Box<Probe>>,
+    pub startup_probe: Option<Box<Probe>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Port {
+    name: String,
+    container_port: i32,
+    pub host_port: i32,
+    pub protocol: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Requirements {
+    requests: Resources,
+    limits: Resources,
+}
+
+/// Thousandths of each resource, such as `cpu`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(from = "Labels")]
+pub struct Resources(pub Vec<(String, u64)>);
+
+impl From<Labels> for Resources {
+    fn from(written: Labels) -> Resources {
+        Resources(
+            written
+                .into_iter()
+                .map(|(name, text)| (name, parse_quantity(&text).unwrap_or_default()))
+                .collect(),
+        )
+    }
+}
+
+impl Resources {
+    /// A resource that is not listed counts as zero.
+    pub fn get(&self, name: &str) -> u64 {
+        self.0.iter().find(|(own, _)| own == name).map_or(0, |(_, amount)| *amount)
+    }
+
+    pub fn add(&mut self, other: &Resources) {
+        self.combine(other, u64::saturating_add);
+    }
+
+    fn combine(&mut self, other: &Resources, operation: fn(u64, u64) -> u64) {
+        for (name, amount) in &other.0 {
+            match self.0.iter_mut().find(|(own, _)| own == name) {
+                Some((_, own)) => *own = operation(*own, *amount),
+                None => self.0.push((name.clone(), *amount)),
+            }
+        }
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Volume {
+    pub persistent_volume_claim: Option<PvcReference>,
+    pub host_path: Option<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PvcReference {
+    pub claim_name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+    conditions: Box<[Condition]>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    r#type: String,
+    status: String,
+}
+
+impl Pod {
+    /// The owner of the pod's workload, with the workload's kind and name.
+    pub fn workload(&self) -> (Owner, &str, &str) {
+        let Metadata { name, labels, owner_references, .. } = &self.metadata;
+        let Some(owner) = owner_references.iter().find(|owner| owner.controller) else {
+            return (Owner::Nobody, "Pod", name);
+        };
+        let deployment: Option<&str> = (labels.get("pod-template-hash"))
+            .and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-'));
+        match (&*owner.kind, deployment) {
+            ("Node", _) => (Owner::Kubelet, "Pod", name),
+            ("DaemonSet", _) => (Owner::DaemonSet, &owner.kind, &owner.name),
+            ("ReplicaSet", Some(name)) => (Owner::Controller, "Deployment", name),
+            _ => (Owner::Controller, &owner.kind, &owner.name),
+        }
+    }
+
+    /// The name of the pod's workload, for example `Deployment shop/web`.
+    pub fn workload_name(&self) -> String {
+        let (_, kind, name) = self.workload();
+        format!("{kind} {}/{name}", self.metadata.namespace)
+    }
+
+    /// Whether the pod has terminated, so that it needs no room on its node.
+    pub fn has_terminated(&self) -> bool {
+        ["Failed", "Succeeded"].contains(&&*self.status.phase)
+    }
+
+    /// Whether the pod has neither terminated nor is being deleted.
+    pub fn is_active(&self) -> bool {
+        self.metadata.deletion_timestamp.is_none() && !self.has_terminated()
+    }
+
+    pub fn is_ready(&self) -> bool {
+        self.is_active()
+            && self.status.conditions.iter().any(|found| found.r#type == "Ready" && found.status == "True")
+    }
+
+    /// Whether the pod may exit permanently, as that of a Job does.
+    pub fn completes(&self) -> bool {
+        self.spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always")
+    }
+
+    /// `None` if the pod has no node, or is not active.
+    pub fn replica(&self) -> Option<Replica> {
+        (self.is_active() && !self.spec.node_name.is_empty()).then(|| Replica {
+            name: self.metadata.name.clone(),
+            node: self.spec.node_name.clone(),
+            is_ready: self.is_ready(),
+        })
+    }
+
+    pub fn namespace(&self) -> &str {
+        &self.metadata.namespace
+    }
+
+    pub fn pvcs(&self) -> impl Iterator<Item = &String> {
+        self.spec
+            .volumes
+            .iter()
+            .filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name))
+    }
+
+    /// The number of a port that may be given by its name.
+    pub fn port(&self, port: &IntOrString) -> Option<i32> {
+        match port {
+            IntOrString::Int(number) => Some(*number),
+            IntOrString::String(name) => {
+                self.ports().find(|port| port.name == *name).map(|port| port.container_port)
+            }
+        }
+    }
+
+    pub fn ports(&self) -> impl Iterator<Item = &Port> {
+        self.spec.containers.iter().flat_map(|container| &container.ports)
+    }
+
+    /// What the scheduler reserves for the pod, including one of the node's `pods`.
+    pub fn requests(&self) -> Resources {
+        let mut all: Resources = self.total(|requirements| &requirements.requests);
+        all.0.push(("pods".to_owned(), 1000));
+        all
+    }
+
+    pub fn limits(&self) -> Resources {
+        self.total(|requirements| &requirements.limits)
+    }
+
+    /// See <https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/#resource-sharing-within-containers>.
+    fn total(&self, of: fn(&Requirements) -> &Resources) -> Resources {
+        let (mut running, mut peak) = (Resources::default(), of(&self.spec.resources).clone());
+        for container in &self.spec.init_containers {
+            let mut together: Resources = running.clone();
+            together.add(of(&container.resources));
+            peak.combine(&together, u64::max);
+            if container.restart_policy.is_some() {
+                running = together;
+            }
+        }
+        self.spec.containers.iter().for_each(|container| running.add(of(&container.resources)));
+        running.combine(&peak, u64::max);
+        running.add(&self.spec.overhead);
+        running
+    }
+}

@@ -1,0 +1,215 @@
+//! Judges the function `workloads`, by the [class](WorkloadClass) of each workload.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{
+    cluster::{
+        discovery::ExposedWorkload,
+        function::ClusterFunction,
+        observation::{Observation, Observed},
+        workloads::WorkloadClass,
+    },
+    humanize,
+    result::{
+        Measure, Verdict,
+        coverage::{OutagePhase, WorkloadOutage},
+    },
+    suite::Availability,
+    time::{Offset, Span},
+};
+
+use super::{placement::is_off, window::Window};
+use crate::{
+    analysis::timeline::{Timeline, responses},
+    outcome::AssertionOutcome,
+    risk_prediction::forecast_for,
+};
+
+/// The number of workloads that the detail of a result names.
+const NAMED: usize = 3;
+/// A replica has returned once it has been ready for this long. A container that keeps crashing is ready in between.
+const STEADY: Duration = Duration::from_secs(8);
+
+/// What the samples of a period show about a workload that had no ready pod, or lacked a replica.
+struct Course<'t> {
+    /// The last such sample.
+    state: &'t ExposedWorkload,
+    /// When that sample was taken.
+    last: Offset,
+    /// Since when the workload had been like that, without a steady period in between.
+    since: Offset,
+    /// The first and the last time without a ready pod.
+    down: Option<(Offset, Offset)>,
+    outage: Duration,
+    why: Option<&'t String>,
+}
+
+/// The courses of the workloads between two times.
+struct Courses<'t> {
+    all: Vec<Course<'t>>,
+    /// The time of the last sample.
+    last: Offset,
+}
+
+impl<'t> Courses<'t> {
+    /// `None` if the workloads were not observed.
+    fn between(timeline: &'t Timeline, from: Offset, to: Offset) -> Option<Courses<'t>> {
+        let observation = Observation::Function { function: ClusterFunction::Workloads, node: None };
+        let series = timeline.series.iter().find(|series| series.stream.observation == observation)?;
+        let targets: Vec<String> = timeline.targets();
+        let mut all: BTreeMap<&String, Course<'t>> = BTreeMap::new();
+        let mut previous: Offset = from;
+        for (sent, _, response) in responses(series).filter(|(sent, ..)| (from..=to).contains(sent)) {
+            let Observed::Workloads(exposed) = response else { continue };
+            let off: Vec<&String> = targets.iter().filter(|node| is_off(timeline, node, sent)).collect();
+            for state in exposed {
+                let is_down: bool = match state.class() {
+                    WorkloadClass::PerNode => state.unready_on.iter().any(|node| !targets.contains(node)),
+                    _ => !state.is_spread && state.node.as_ref().is_none_or(|node| off.contains(&node)),
+                };
+                if !is_down && state.missing == 0 {
+                    continue;
+                }
+                let course: &mut Course<'t> = all.entry(&state.object).or_insert(Course {
+                    state,
+                    last: sent,
+                    since: sent,
+                    down: None,
+                    outage: Duration::ZERO,
+                    why: None,
+                });
+                if course.last < previous && sent.since(course.last) > STEADY {
+                    course.since = sent;
+                }
+                (course.state, course.last, course.why) = (state, sent, state.why.as_ref().or(course.why));
+                if is_down {
+                    course.down = Some((course.down.map_or(previous, |(first, _)| first), sent));
+                    course.outage += sent.since(previous);
+                }
+            }
+            previous = sent;
+        }
+        Some(Courses { all: all.into_values().collect(), last: previous })
+    }
+
+    fn is_down(&self, course: &Course<'_>) -> bool {
+        course.down.is_some_and(|(_, last)| last == self.last)
+    }
+
+    /// The verdict on one workload.
+    fn verdict(
+        &self,
+        timeline: &Timeline,
+        window: Window,
+        settings: &Availability,
+        course: &Course<'_>,
+    ) -> Verdict {
+        let deadline: Offset = window.from.plus(window.injection + settings.within.0);
+        let (has_failed, is_open): (bool, bool) = if window.phase == OutagePhase::AfterUndo {
+            // What begins much later, such as a rollout, is not a result of the fault.
+            let is_of_fault: bool = course.since <= window.from.plus(settings.within.0 / 2);
+            let is_unsteady: bool = self.last.since(course.last) < STEADY && timeline.after.is_none();
+            (is_of_fault && course.last > deadline, is_of_fault && (course.last == self.last || is_unsteady))
+        } else if forecast_for(timeline, &course.state.object).is_some_and(|risk| risk.accepted.is_some()) {
+            (false, false)
+        } else if !settings.advisory || course.state.class() != WorkloadClass::Single {
+            (course.down.is_some_and(|(_, last)| last > deadline), self.is_down(course))
+        } else {
+            let is_outage: bool = if window.phase == OutagePhase::DuringFault {
+                course.down.is_some()
+            } else {
+                self.is_down(course)
+            };
+            (timeline.plan.state.strict && is_outage, false)
+        };
+        match (has_failed, is_open) {
+            (true, _) => Verdict::Fail,
+            (false, true) => Verdict::Inconclusive,
+            (false, false) => Verdict::Pass,
+        }
+    }
+}
+
+/// The workloads that fail an assertion.
+pub(super) fn failed<'t>(timeline: &'t Timeline, window: Window, settings: &Availability) -> Vec<&'t String> {
+    let Some(courses) = Courses::between(timeline, window.from, window.to) else { return Vec::new() };
+    let failed = courses
+        .all
+        .iter()
+        .filter(|course| courses.verdict(timeline, window, settings, course) == Verdict::Fail);
+    failed.map(|course| &course.state.object).collect()
+}
+
+/// The workloads that had no ready pod, or that have `failed`, with the longest outage first. If all nodes were off, all
+/// workloads had an outage, so only those that did not recover count.
+pub(super) fn outages(timeline: &Timeline, failed: &[&String]) -> Vec<WorkloadOutage> {
+    let Some(courses) =
+        timeline.fault().and_then(|fault| Courses::between(timeline, fault.low, timeline.ended()))
+    else {
+        return Vec::new();
+    };
+    let has_lost_all: bool = timeline.targets().len() >= timeline.nodes.len();
+    let outages = courses.all.iter().map(|course @ Course { state, .. }| WorkloadOutage {
+        object: state.object.clone(),
+        from: course.down.map_or(course.since, |(first, _)| first),
+        duration: Span(course.outage),
+        recovered: !courses.is_down(course),
+        missing: if courses.last.since(course.last) < STEADY { state.missing } else { 0 },
+        placement: state.placement,
+        why: course.why.cloned(),
+        forecast: course.down.and(forecast_for(timeline, &state.object)).map(ToString::to_string),
+        failed: failed.contains(&&state.object),
+    });
+    let is_news = |outage: &WorkloadOutage| {
+        outage.failed || !outage.recovered || !(outage.duration.0.is_zero() || has_lost_all)
+    };
+    let mut outages: Vec<WorkloadOutage> = outages.filter(is_news).collect();
+    outages.sort_by_key(|outage| (outage.recovered, std::cmp::Reverse(outage.duration)));
+    outages
+}
+
+/// Judges one assertion. `None` if the workloads were not observed.
+pub(super) fn judge(
+    timeline: &Timeline,
+    window: Window,
+    settings: &Availability,
+) -> Option<AssertionOutcome> {
+    let courses: Courses<'_> = Courses::between(timeline, window.from, window.to)?;
+    if courses.last <= window.from {
+        return Some(AssertionOutcome::new(
+            Verdict::Inconclusive,
+            "not tested: recoup could not list the pods",
+        ));
+    }
+    let verdicts: Vec<(Verdict, &Course<'_>)> = courses
+        .all
+        .iter()
+        .map(|course| (courses.verdict(timeline, window, settings, course), course))
+        .collect();
+    let verdict: Verdict = verdicts.iter().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Pass);
+    let is_after_undo: bool = window.phase == OutagePhase::AfterUndo;
+    let is_named = |(own, course): &&(Verdict, &Course<'_>)| {
+        *own == verdict && (verdict != Verdict::Pass || !is_after_undo && course.down.is_some())
+    };
+    let mut names: Vec<String> = verdicts
+        .iter()
+        .filter(is_named)
+        .map(|(_, course)| match course.why.filter(|_| is_after_undo) {
+            Some(why) => format!("{} ({why})", course.state.object),
+            None if is_after_undo => course.state.object.clone(),
+            None => format!("{} ({})", course.state.object, course.state.placement),
+        })
+        .collect();
+    let more: Option<String> =
+        (names.len() > NAMED).then(|| format!("{} more", names.drain(NAMED..).count()));
+    let detail: String = match humanize::list(names.into_iter().chain(more)) {
+        names if names.is_empty() && is_after_undo => "every workload has its replicas".to_owned(),
+        names if names.is_empty() => "every workload kept a ready pod".to_owned(),
+        names if is_after_undo => format!("replicas did not return within {}: {names}", settings.within),
+        names => format!("no pod was ready of {names}"),
+    };
+    let longest: Option<Span> =
+        courses.all.iter().map(|course| Span(course.outage)).max().filter(|outage| !outage.0.is_zero());
+    let measure: Option<Measure> = longest.map(|value| Measure::Measured { value, low: value, high: value });
+    Some(AssertionOutcome { measure, ..AssertionOutcome::new(verdict, detail) })
+}
