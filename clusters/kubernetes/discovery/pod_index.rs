@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::{api::core::v1::Service, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use kube::core::{Selector, SelectorExt as _};
 
 use super::pod::{Labels, Pod};
@@ -21,7 +21,7 @@ pub fn has_all(labels: &Labels, required: &Labels) -> bool {
 }
 
 /// Whether the selector of a Service is for a workload, and not for one particular pod of a StatefulSet.
-pub fn is_shared(selector: &Labels) -> bool {
+fn is_shared(selector: &Labels) -> bool {
     !selector.is_empty()
         && ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"]
             .iter()
@@ -45,7 +45,7 @@ impl<'p> PodIndex<'p> {
     }
 
     /// The pods of a namespace that have all of the `labels`.
-    pub fn with_labels(&self, namespace: &str, labels: &Labels) -> Vec<&'p Pod> {
+    fn with_labels(&self, namespace: &str, labels: &Labels) -> Vec<&'p Pod> {
         let lists = labels
             .iter()
             .map(Some)
@@ -53,6 +53,16 @@ impl<'p> PodIndex<'p> {
             .map(|label| self.by_label.get(&(namespace, label)).map_or(&[][..], Vec::as_slice));
         let shortest: &[&Pod] = lists.min_by_key(|pods| pods.len()).unwrap_or_default();
         shortest.iter().copied().filter(|pod| has_all(&pod.metadata.labels, labels)).collect()
+    }
+
+    /// The ready pods of a Service, unless the Service is for one particular pod.
+    pub fn behind(&self, service: &Service) -> Vec<&'p Pod> {
+        let selector: Option<&Labels> = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());
+        let Some(selector) = selector.filter(|selector| is_shared(selector)) else { return Vec::new() };
+        let mut pods: Vec<&Pod> =
+            self.with_labels(service.metadata.namespace.as_deref().unwrap_or_default(), selector);
+        pods.retain(|pod| pod.is_ready());
+        pods
     }
 
     /// The pods of a namespace that a selector matches.

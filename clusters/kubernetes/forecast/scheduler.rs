@@ -17,7 +17,7 @@ use super::{
 };
 use crate::kubernetes::discovery::{
     pod::{Pod, Resources},
-    pod_index::{PodIndex, is_shared, parse},
+    pod_index::{PodIndex, parse},
 };
 
 /// The objects of a cluster, indexed for the forecast.
@@ -67,17 +67,7 @@ impl<'w> World<'w> {
             }
         }
         for service in others.services.iter().flatten() {
-            let Some(selector) = service
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.selector.as_ref())
-                .filter(|selector| is_shared(selector))
-            else {
-                continue;
-            };
-            let mut selected: Vec<&Pod> =
-                world.index.with_labels(service.metadata.namespace.as_deref().unwrap_or_default(), selector);
-            selected.retain(|pod| pod.is_ready());
+            let selected: Vec<&Pod> = world.index.behind(service);
             if let Some(first) = selected.first() {
                 world.services.entry(first.workload_name()).or_default().push((service, selected));
             }

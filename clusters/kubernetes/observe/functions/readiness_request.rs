@@ -27,11 +27,7 @@ use crate::kubernetes::{
         failure::{from_transport, timed_out},
         http::authority,
     },
-    discovery::{
-        listing::list,
-        pod::Pod,
-        pod_index::{PodIndex, is_shared},
-    },
+    discovery::{listing::list, pod::Pod, pod_index::PodIndex},
     objects::states::name,
     observe::declared::{DeclaredStream as _, HttpStream},
 };
@@ -64,16 +60,7 @@ pub(super) async fn open_all(
     let [mut ambiguous, mut unprobed, mut surplus]: [Vec<String>; 3] = Default::default();
     for service in &services {
         let namespace: &str = service.metadata.namespace.as_deref().unwrap_or_default();
-        let Some(selector) = service
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.selector.as_ref())
-            .filter(|selector| is_shared(selector))
-        else {
-            continue;
-        };
-        let mut pods: Vec<&Pod> = index.with_labels(namespace, selector);
-        pods.retain(|pod| pod.is_ready());
+        let pods: Vec<&Pod> = index.behind(service);
         let Some((workload, state)) =
             pods.first().and_then(|pod| listing.workloads.get_key_value(&pod.workload_name()))
         else {

@@ -166,6 +166,7 @@ fn placement(workload: &Workload, volumes: &[Value]) -> Placement {
         keys.any(|key| key.ends_with("/hostname") || key.contains("/node"))
     };
     match (workload.ready_nodes().len(), workload.ready().count()) {
+        _ if workload.is_per_node() => Placement::PerNode,
         (2.., _) => Placement::Spread,
         _ if !workload.pvcs.is_empty() && volumes.iter().filter(is_used).any(is_local) => {
             Placement::LocalVolume

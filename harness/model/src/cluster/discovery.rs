@@ -156,6 +156,8 @@ pub enum Placement {
     OneNode,
     /// The pods are on several nodes.
     Spread,
+    /// The workload is a DaemonSet.
+    PerNode,
     /// The workload has fewer ready pods than at the start of the run.
     Degraded,
 }
@@ -167,6 +169,7 @@ impl fmt::Display for Placement {
             Placement::OneReplica => "it has one replica",
             Placement::OneNode => "all its ready replicas run on one node",
             Placement::Spread => "its replicas on several nodes were not ready at the same time",
+            Placement::PerNode => "its pods on the remaining nodes were not all ready",
             Placement::Degraded => "it had already lost a replica before this fault",
         })
     }

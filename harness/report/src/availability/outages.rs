@@ -1,7 +1,7 @@
 //! What the users of a cluster's applications would have noticed.
 
 use recoup_model::{
-    cluster::topology::Fingerprint,
+    cluster::{discovery::Placement, topology::Fingerprint},
     humanize,
     result::{
         RunResult,
@@ -89,8 +89,10 @@ fn describe(outage: &WorkloadOutage, when: impl Fn(OutagePhase) -> String) -> St
         let end: &str = if outage.recovered { "" } else { ", and did not recover" };
         let cause: String =
             if outage.forecast.is_some() { String::new() } else { format!(", because {placement}") };
+        let what: &str =
+            if *placement == Placement::PerNode { "was partly down" } else { "had no ready pod" };
         let first = format!(
-            "{object} had no ready pod for {:.0} s {}{cause}{end}.",
+            "{object} {what} for {:.0} s {}{cause}{end}.",
             duration.0.as_secs_f64(),
             when(OutagePhase::DuringFault)
         );
