@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
 use recoup_model::{
-    cluster::workloads::{Replica, Workload},
+    cluster::{
+        observation::Failure,
+        workloads::{Replica, Workload},
+    },
     humanize,
 };
 use serde::Deserialize;
 
 use crate::kubernetes::{
-    objects::states::unschedulable,
-    observe::{addresses::Reader, wait::READ_TIMEOUT},
+    client::api::REQUEST_TIMEOUT, objects::states::unschedulable, observe::addresses::Reader,
     workload::names::pods_in,
 };
 
@@ -22,6 +24,32 @@ const LENGTH: usize = 300;
 /// The reasons of the events that say why a pod has no container yet.
 const BEFORE_START: [&str; 5] =
     ["Failed", "FailedMount", "FailedAttachVolume", "FailedMapVolume", "FailedCreatePodSandBox"];
+/// The number of restarts after which a container does not just wait for its dependencies. A reboot is one of them.
+const RESTARTS: i32 = 3;
+
+/// Why a pod is not ready.
+#[derive(Clone)]
+pub(super) struct Diagnosis {
+    pub why: String,
+    /// Whether a faster host would make no difference.
+    pub is_stuck: bool,
+}
+
+impl Diagnosis {
+    fn slow(why: String) -> Diagnosis {
+        Diagnosis { why, is_stuck: false }
+    }
+
+    /// A failure of the kubelet to start a container.
+    fn of_start(reason: &str, message: &str) -> Diagnosis {
+        let is_timeout: bool = ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words));
+        // The network plugin of a booting node may not be running yet.
+        Diagnosis {
+            why: format!("does not start: {reason}: {message}"),
+            is_stuck: !is_timeout && reason != "FailedCreatePodSandBox",
+        }
+    }
+}
 
 #[derive(Deserialize)]
 struct List<T> {
@@ -33,73 +61,93 @@ pub(super) async fn diagnose(
     reader: &Reader,
     workload: &Workload,
     before: &BTreeSet<String>,
-) -> Option<String> {
+) -> Result<Option<Diagnosis>, Failure> {
     let namespace: &str = &workload.namespace;
     let mut unready: Vec<&Replica> = workload.pods.iter().filter(|pod| !pod.is_ready).collect();
     unready.sort_by_key(|pod| !before.contains(&pod.node));
-    for name in workload
-        .unscheduled
-        .iter()
-        .chain(unready.into_iter().map(|pod| &pod.name).collect::<Vec<&String>>())
-        .take(PODS)
-    {
-        let pods: List<Pod> = reader
-            .read(&format!("{}?fieldSelector=metadata.name%3D{name}", pods_in(namespace)), READ_TIMEOUT)
-            .await
-            .ok()?;
-        let mut why: Option<String> = pods.items.first().and_then(from_status);
-        if why.is_none() {
-            let path = format!(
-                "/api/v1/namespaces/{namespace}/events?fieldSelector=type%3DWarning,involvedObject.name%3D{name}"
-            );
-            why = reader
-                .read::<List<Event>>(&path, READ_TIMEOUT)
-                .await
-                .ok()
-                .and_then(|events| from_events(&events.items));
-        }
-        if let Some(why) = why {
-            return Some(humanize::cut(format!("Pod {namespace}/{name} {why}"), LENGTH));
+    let names: Vec<&String> =
+        workload.unscheduled.iter().chain(unready.iter().map(|pod| &pod.name)).take(PODS).collect();
+    for name in names {
+        let pod_path = format!("{}?fieldSelector=metadata.name%3D{name}", pods_in(namespace));
+        let events_path = format!(
+            "/api/v1/namespaces/{namespace}/events?fieldSelector=type%3DWarning,involvedObject.name%3D{name}"
+        );
+        let (pods, events) = tokio::join!(
+            reader.read::<List<Pod>>(&pod_path, REQUEST_TIMEOUT),
+            reader.read::<List<Event>>(&events_path, REQUEST_TIMEOUT)
+        );
+        let events: Vec<Event> = events.map(|events| events.items).unwrap_or_default();
+        if let Some(found) = pods?.items.first().and_then(|pod| explain(pod, &events)) {
+            return Ok(Some(Diagnosis {
+                why: humanize::cut(format!("Pod {namespace}/{name} {}", found.why), LENGTH),
+                ..found
+            }));
         }
     }
-    None
+    Ok(None)
 }
 
-fn from_status(pod: &Pod) -> Option<String> {
+fn explain(pod: &Pod, events: &[Event]) -> Option<Diagnosis> {
     if let Some(why) = unschedulable(pod) {
-        return Some(format!("cannot be scheduled: {}", why.split(" preemption:").next().unwrap_or(why)));
+        // The first sentence counts the nodes by their reasons. The others are about preemption.
+        return Some(Diagnosis::slow(format!(
+            "cannot be scheduled: {}",
+            why.split(". ").next().unwrap_or(why)
+        )));
     }
     let status = pod.status.as_ref()?;
-    let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
-    containers.find_map(|ContainerStatus { name, ready, state, last_state, .. }| {
-        let state = state.as_ref().filter(|_| !ready)?;
-        if state.running.is_some() {
-            return Some(format!("runs, but its container {name} is not ready"));
-        }
-        let waiting = state.waiting.as_ref()?;
-        match waiting.reason.as_deref()? {
-            "ContainerCreating" | "PodInitializing" => None,
-            "CrashLoopBackOff" => {
-                // The container of a rebooted node has the reason `Unknown`, and is in back-off whatever keeps it from starting.
-                let exit = last_state
-                    .as_ref()?
-                    .terminated
-                    .as_ref()
-                    .filter(|exit| exit.reason.as_deref() != Some("Unknown"))?;
-                Some(format!(
-                    "restarts repeatedly: its container {name} exits with {} ({})",
-                    exit.exit_code,
-                    exit.reason.as_deref().unwrap_or("no reason")
-                ))
-            }
-            reason => {
-                Some(format!("does not start: {reason}: {}", waiting.message.as_deref().unwrap_or_default()))
-            }
-        }
+    let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready");
+    let unready_since = ready.and_then(|ready| ready.last_transition_time.as_ref());
+    let recent: Vec<&Event> =
+        events.iter().filter(|event| event.last_timestamp.as_ref() >= unready_since).collect();
+    let first =
+        status.init_container_statuses.iter().flatten().map(|container| ("init container", container));
+    let containers =
+        first.chain(status.container_statuses.iter().flatten().map(|container| ("container", container)));
+    let mut unready = containers.filter(|(_, container)| !container.ready);
+    unready
+        .find_map(|(kind, container)| of_container(kind, container, &recent))
+        .or_else(|| of_events(&recent))
+}
+
+fn of_container(kind: &str, container: &ContainerStatus, events: &[&Event]) -> Option<Diagnosis> {
+    let (name, state) = (&container.name, container.state.as_ref()?);
+    if let Some(waiting) = &state.waiting
+        && let Some(reason) = waiting.reason.as_deref()
+        && !["ContainerCreating", "PodInitializing", "CrashLoopBackOff"].contains(&reason)
+    {
+        return Some(Diagnosis::of_start(reason, waiting.message.as_deref().unwrap_or_default()));
+    }
+    // After a reboot, the last exit has the reason `Unknown`, whatever keeps the container from starting.
+    let exit = state.terminated.as_ref().or_else(|| container.last_state.as_ref()?.terminated.as_ref());
+    let Some(exit) = exit.filter(|exit| exit.reason.as_deref() != Some("Unknown")) else {
+        return state
+            .running
+            .as_ref()
+            .map(|_| Diagnosis::slow(format!("runs, but its {kind} {name} does not become ready")));
+    };
+    let has_failed = |probe: &&str| {
+        events.iter().any(|event| {
+            event.message.as_ref().is_some_and(|text| text.starts_with(&format!("{probe} probe failed")))
+        })
+    };
+    Some(match ["Liveness", "Startup"].into_iter().find(has_failed) {
+        Some(probe) => Diagnosis::slow(format!(
+            "is restarted by its {} probe before its {kind} {name} is ready",
+            probe.to_lowercase()
+        )),
+        None => Diagnosis {
+            why: format!(
+                "restarts repeatedly: its {kind} {name} exits with {} ({}); `kubectl logs --previous` shows why",
+                exit.exit_code,
+                exit.reason.as_deref().unwrap_or("no reason")
+            ),
+            is_stuck: container.restart_count >= RESTARTS,
+        },
     })
 }
 
-fn from_events(events: &[Event]) -> Option<String> {
+fn of_events(events: &[&Event]) -> Option<Diagnosis> {
     // The kubelet follows each failed pull with a summary, such as `Error: ErrImagePull`.
     let is_specific = |event: &Event| event.message.as_ref().is_some_and(|text| !text.starts_with("Error: "));
     let relevant = events
@@ -107,36 +155,58 @@ fn from_events(events: &[Event]) -> Option<String> {
         .filter(|event| event.reason.as_deref().is_some_and(|reason| BEFORE_START.contains(&reason)));
     let Event { reason, message, .. } =
         relevant.max_by_key(|event| (is_specific(event), &event.last_timestamp))?;
-    Some(format!("does not start: {}: {}", reason.as_ref()?, message.as_ref()?))
+    Some(Diagnosis::of_start(reason.as_ref()?, message.as_ref()?))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
+    /// A pod that has not been ready since minute 10, whose last exit had a reason. Each event has its minute.
+    fn explained(exit: &str, state: &Value, events: &[(u32, &str, &str)]) -> Option<(String, bool)> {
+        let at = |minute: u32| format!("2027-01-01T00:{minute:02}:00Z");
+        let last = json!({"terminated": {"exitCode": 255, "reason": exit, "message": "private"}});
+        let status = json!({
+            "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": at(10)}],
+            "containerStatuses": [{"name": "app", "ready": false, "restartCount": 4, "state": state, "lastState": last}],
+        });
+        let events = events.iter().map(|(minute, reason, message)| json!({"metadata": {}, "involvedObject": {}, "reason": reason, "message": message, "lastTimestamp": at(*minute)}));
+        let events: Vec<Event> = serde_json::from_value(events.collect()).unwrap();
+        explain(&serde_json::from_value(json!({"status": status})).unwrap(), &events)
+            .map(|found| (found.why, found.is_stuck))
+    }
+
     #[test]
-    fn the_exit_in_a_reboot_is_not_taken_for_the_cause() {
-        let why_after = |reason, state| {
-            let last = json!({"terminated": {"exitCode": 255, "reason": reason, "message": "private"}});
-            let status = json!({"containerStatuses": [{"name": "app", "ready": false, "state": state, "lastState": last}]});
-            from_status(&serde_json::from_value(json!({"status": status})).unwrap())
-        };
-        let (why, back_off) =
-            (|state| why_after("Unknown", state), json!({"waiting": {"reason": "CrashLoopBackOff"}}));
-        assert_eq!(
-            [why(json!({"waiting": {"reason": "ContainerCreating"}})), why(back_off.clone())],
-            [None, None]
-        );
-        assert_eq!(why(json!({"running": {}})).unwrap(), "runs, but its container app is not ready");
-        assert_eq!(
-            why(json!({"waiting": {"reason": "ErrImagePull", "message": "no"}})).unwrap(),
-            "does not start: ErrImagePull: no"
-        );
-        assert_eq!(
-            why_after("Error", back_off).unwrap(),
-            "restarts repeatedly: its container app exits with 255 (Error)"
-        );
+    fn neither_the_exit_in_a_reboot_nor_an_earlier_event_is_taken_for_the_cause() {
+        let (back_off, running) =
+            (json!({"waiting": {"reason": "CrashLoopBackOff"}}), json!({"running": {}}));
+        assert_eq!(explained("Unknown", &back_off, &[(5, "FailedMount", "no")]), None);
+        for (exit, state, events, start, is_stuck) in [
+            (
+                "Unknown",
+                &back_off,
+                &[(11, "Failed", "no image"), (12, "Failed", "Error: ErrImagePull")][..],
+                "does not start: Failed: no image",
+                true,
+            ),
+            ("Unknown", &back_off, &[(11, "FailedMount", "timed out")], "does not start: FailedMount", false),
+            ("Unknown", &running, &[], "runs, but its container app does not", false),
+            (
+                "Error",
+                &running,
+                &[(11, "Unhealthy", "Liveness probe failed: private")],
+                "is restarted by its liveness probe",
+                false,
+            ),
+            ("Error", &back_off, &[], "restarts repeatedly: its container app exits with 255 (Error)", true),
+        ] {
+            let found = explained(exit, state, events).unwrap();
+            assert!(
+                found.0.starts_with(start) && found.1 == is_stuck && !found.0.contains("private"),
+                "{found:?}"
+            );
+        }
     }
 }

@@ -10,18 +10,22 @@ use recoup_model::cluster::{
     discovery::{ExposedWorkload, Placement},
     workloads::{Owner, Workload, WorkloadClass, Workloads as WorkloadMap},
 };
+use tokio::time::Instant;
 
 use super::{
     pod_feed::{self, PodFeed},
     prelude::*,
-    unready_pods::diagnose,
+    unready_pods::{Diagnosis, diagnose},
 };
 use crate::kubernetes::observe::last_known::LastKnown;
 
 /// How often recoup reads why pods are not ready.
 const DIAGNOSIS_PERIOD: Duration = Duration::from_secs(10);
-/// The maximum number of workloads for which it does that.
+/// The maximum number of workloads in one such round.
 const DIAGNOSED: usize = 10;
+
+/// For each workload, when recoup last read why its pods are not ready, and the result.
+type Diagnoses = BTreeMap<String, (Instant, Option<Diagnosis>)>;
 
 /// How many ready pods each workload had when the run first saw it.
 #[derive(Default)]
@@ -41,8 +45,7 @@ impl FirstSeen {
 pub struct Workloads {
     feed: Arc<PodFeed>,
     before: BTreeMap<String, Before>,
-    /// Why the pods of each workload are not ready.
-    diagnoses: LastKnown<Arc<BTreeMap<String, String>>>,
+    diagnoses: LastKnown<Arc<Diagnoses>>,
 }
 
 /// A workload before the fault.
@@ -103,20 +106,30 @@ impl Probe for Workloads {
             .iter()
             .filter_map(|(object, before)| before.compare(object, all.get(object)?))
             .collect();
-        let diagnoses: Arc<BTreeMap<String, String>> = self.diagnoses.get();
-        let mut incomplete: Vec<(String, BTreeSet<String>)> = Vec::new();
+        let diagnoses: Arc<Diagnoses> = self.diagnoses.get();
         for workload in exposed.iter_mut().filter(|workload| workload.missing > 0) {
-            workload.why = diagnoses.get(&workload.object).cloned();
-            incomplete.push((workload.object.clone(), self.before[&workload.object].nodes.clone()));
-        }
-        incomplete.truncate(DIAGNOSED);
-        let reader = Arc::clone(&self.feed.reader);
-        self.diagnoses.refresh(DIAGNOSIS_PERIOD, || async move {
-            let mut found: BTreeMap<String, String> = BTreeMap::new();
-            for (object, nodes) in incomplete {
-                found.extend(diagnose(&reader, &all[&object], &nodes).await.map(|why| (object, why)));
+            if let Some((_, Some(Diagnosis { why, is_stuck }))) = diagnoses.get(&workload.object) {
+                (workload.why, workload.is_stuck) = (Some(why.clone()), *is_stuck);
             }
-            Ok(Arc::new(found))
+        }
+        self.diagnoses.refresh(DIAGNOSIS_PERIOD, || {
+            let incomplete = exposed.iter().filter(|workload| workload.missing > 0);
+            let mut due: Vec<(String, BTreeSet<String>)> = incomplete
+                .map(|ExposedWorkload { object, .. }| (object.clone(), self.before[object].nodes.clone()))
+                .collect();
+            due.sort_by_key(|(object, _)| diagnoses.get(object).map(|(read, _)| *read));
+            let reader = Arc::clone(&self.feed.reader);
+            async move {
+                let mut known: Diagnoses = due
+                    .iter()
+                    .filter_map(|(object, _)| Some((object.clone(), diagnoses.get(object)?.clone())))
+                    .collect();
+                for (object, nodes) in due.into_iter().take(DIAGNOSED) {
+                    let Ok(found) = diagnose(&reader, &all[&object], &nodes).await else { break };
+                    known.insert(object, (Instant::now(), found));
+                }
+                Ok(Arc::new(known))
+            }
         });
         Ok(Observed::Workloads(exposed))
     }
@@ -148,7 +161,7 @@ impl Before {
             class: Some(self.class),
             missing,
             unready_on,
-            why: None,
+            ..ExposedWorkload::default()
         })
     }
 }

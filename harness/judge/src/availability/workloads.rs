@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
     cluster::{
-        discovery::ExposedWorkload,
+        discovery::{ExposedWorkload, Placement},
         function::ClusterFunction,
         observation::{Observation, Observed},
         workloads::WorkloadClass,
@@ -21,6 +21,7 @@ use recoup_model::{
 use super::{placement::is_off, window::Window};
 use crate::{
     analysis::timeline::{Timeline, responses},
+    host::{Failure, Host},
     outcome::AssertionOutcome,
     risk_prediction::forecast_for,
 };
@@ -81,7 +82,8 @@ impl<'t> Courses<'t> {
                 if course.last < previous && sent.since(course.last) > STEADY {
                     course.since = sent;
                 }
-                (course.state, course.last, course.why) = (state, sent, state.why.as_ref().or(course.why));
+                (course.state, course.last, course.why) =
+                    (state, sent, state.why.as_ref().or(course.why.filter(|_| !off.is_empty())));
                 if is_down {
                     course.down = Some((course.down.map_or(previous, |(first, _)| first), sent));
                     course.outage += sent.since(previous);
@@ -130,6 +132,37 @@ impl<'t> Courses<'t> {
     }
 }
 
+impl Course<'_> {
+    /// How a workload has failed. Its pods may only have been slow, unless their status or their placement says otherwise.
+    fn failure(&self, window: Window, settings: &Availability) -> Failure {
+        let is_on_lost_node: bool = window.phase != OutagePhase::AfterUndo
+            && !matches!(self.state.placement, Placement::Spread | Placement::PerNode);
+        if self.state.is_stuck || is_on_lost_node {
+            return Failure::WrongResult;
+        }
+        let time = Span(self.last.since(window.from));
+        let measure: Measure = if window.to.since(self.last) < STEADY {
+            Measure::Censored { more_than: time }
+        } else {
+            Measure::Measured { value: time, low: time, high: time }
+        };
+        Failure::over_limit(measure, Span(settings.within.0 + window.injection), (window.from, self.last))
+    }
+}
+
+/// Omits the failed workloads that CPU contention on the host explains, unless it explains all of them.
+fn unexplained<'c, 't>(
+    timeline: &Timeline,
+    window: Window,
+    settings: &Availability,
+    failed: Vec<&'c Course<'t>>,
+) -> Vec<&'c Course<'t>> {
+    let host: Host = Host::of(timeline);
+    let (explained, others): (Vec<_>, Vec<_>) =
+        failed.into_iter().partition(|course| host.explains(&course.failure(window, settings)));
+    if others.is_empty() { explained } else { others }
+}
+
 /// The workloads that fail an assertion.
 pub(super) fn failed<'t>(timeline: &'t Timeline, window: Window, settings: &Availability) -> Vec<&'t String> {
     let Some(courses) = Courses::between(timeline, window.from, window.to) else { return Vec::new() };
@@ -137,7 +170,10 @@ pub(super) fn failed<'t>(timeline: &'t Timeline, window: Window, settings: &Avai
         .all
         .iter()
         .filter(|course| courses.verdict(timeline, window, settings, course) == Verdict::Fail);
-    failed.map(|course| &course.state.object).collect()
+    unexplained(timeline, window, settings, failed.collect())
+        .into_iter()
+        .map(|course| &course.state.object)
+        .collect()
 }
 
 /// The workloads that had no ready pod, or that have `failed`, with the longest outage first. If all nodes were off, all
@@ -188,13 +224,16 @@ pub(super) fn judge(
         .collect();
     let verdict: Verdict = verdicts.iter().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Pass);
     let is_after_undo: bool = window.phase == OutagePhase::AfterUndo;
-    let is_named = |(own, course): &&(Verdict, &Course<'_>)| {
-        *own == verdict && (verdict != Verdict::Pass || !is_after_undo && course.down.is_some())
+    let worst = verdicts.into_iter().filter(|(own, _)| *own == verdict).map(|(_, course)| course);
+    let named: Vec<&Course<'_>> = match verdict {
+        Verdict::Fail => unexplained(timeline, window, settings, worst.collect()),
+        Verdict::Pass => worst.filter(|course| !is_after_undo && course.down.is_some()).collect(),
+        _ => worst.collect(),
     };
-    let mut names: Vec<String> = verdicts
+    let failure: Failure = Failure::all(named.iter().map(|course| course.failure(window, settings)));
+    let mut names: Vec<String> = named
         .iter()
-        .filter(is_named)
-        .map(|(_, course)| match course.why.filter(|_| is_after_undo) {
+        .map(|course| match course.why.filter(|_| is_after_undo) {
             Some(why) => format!("{} ({why})", course.state.object),
             None if is_after_undo => course.state.object.clone(),
             None => format!("{} ({})", course.state.object, course.state.placement),
@@ -211,5 +250,5 @@ pub(super) fn judge(
     let longest: Option<Span> =
         courses.all.iter().map(|course| Span(course.outage)).max().filter(|outage| !outage.0.is_zero());
     let measure: Option<Measure> = longest.map(|value| Measure::Measured { value, low: value, high: value });
-    Some(AssertionOutcome { measure, ..AssertionOutcome::new(verdict, detail) })
+    Some(AssertionOutcome { measure, failure, ..AssertionOutcome::new(verdict, detail) })
 }

@@ -10,6 +10,7 @@ use recoup_model::{
         workloads::WorkloadClass::{self, *},
     },
     probes::offering_stream,
+    record::{event::Event, processors::Processors},
     result::{Verdict, coverage::OutagePhase},
 };
 
@@ -105,6 +106,27 @@ fn a_replica_that_does_not_return_fails_the_experiment_that_lost_it() {
         "a crash loop"
     );
     assert_eq!(missing(|time| time > 98.0).judged().verdict, Verdict::Pass, "a later rollout");
+}
+
+#[test]
+fn a_busy_host_explains_a_replica_that_is_slow_but_not_one_that_is_stuck() {
+    let failed = |is_stuck: bool| {
+        let mut scenario = asserting(AFTER).responding("health/workloads", move |_, _, time| {
+            let slow = web(MeantToSurvive, Some("w1"), 1);
+            let other = ExposedWorkload { object: "other".into(), is_stuck, ..slow.clone() };
+            Ok(Observed::Workloads(if time > 60.0 { vec![slow, other] } else { Vec::new() }))
+        });
+        scenario.more.extend((0..25).map(|n: u64| {
+            record(
+                n as f64 * 5.0,
+                Event::Processors(Processors { count: 2, busy_ms: n * 10_000, ..Processors::default() }),
+            )
+        }));
+        let outages = covered(&scenario).0.workloads.into_iter().filter(|outage| outage.failed);
+        (scenario.judged().verdict, Vec::from_iter(outages.map(|outage| outage.object)))
+    };
+    assert_eq!(failed(false), (Verdict::Inconclusive, Vec::new()));
+    assert_eq!(failed(true), (Verdict::Fail, vec!["other".to_owned()]));
 }
 
 #[test]

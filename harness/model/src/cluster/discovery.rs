@@ -127,6 +127,9 @@ pub struct ExposedWorkload {
     /// Why a pod is not ready, according to its status and its events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// Whether that reason rules out that the pod is only slow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stuck: bool,
 }
 
 pub(crate) fn is_zero(number: &usize) -> bool {
