@@ -210,10 +210,16 @@ fn of_forecast(
             && assertion.function() == Some(function)
             && assertion.verdict != Verdict::Skipped
     });
-    let has_stream: bool = fate != Fate::PartlyDown
-        || timeline.plan.discovery.backends.iter().any(|backend| backend.workload == risk.object);
-    let undo: Offset =
-        timeline.first_undo().ok().filter(|_| is_judged && has_stream && !tested_on.is_empty())?;
+    if tested_on.is_empty() {
+        return None;
+    }
+    let has_stream: bool = match fate {
+        Fate::PartlyDown => {
+            timeline.plan.discovery.backends.iter().any(|backend| backend.workload == risk.object)
+        }
+        _ => availability::was_followed(timeline, &risk.object),
+    };
+    let undo: Offset = timeline.first_undo().ok().filter(|_| is_judged && has_stream)?;
     let of_pods = coverage.workloads.iter().map(|outage| (&outage.object, outage.from, outage.duration));
     let of_requests = coverage
         .requests

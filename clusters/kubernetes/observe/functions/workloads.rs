@@ -7,7 +7,7 @@ use std::{
 };
 
 use recoup_model::cluster::{
-    discovery::{ExposedWorkload, Placement},
+    discovery::{ExposedWorkload, FunctionGap, GapState, Placement},
     workloads::{Owner, Workload, WorkloadClass, Workloads as WorkloadMap},
 };
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ type Diagnoses = BTreeMap<String, (Instant, Option<Diagnosis>)>;
 pub struct FirstSeen(Mutex<BTreeMap<String, usize>>);
 
 impl FirstSeen {
-    /// Whether a workload lacks a pod that an earlier experiment has lost, and has already been judged for.
+    /// Whether a workload lacks a pod that an earlier experiment has lost.
     pub(super) fn is_degraded(&self, name: &str, workload: &Workload) -> bool {
         let ready: usize = workload.ready().count();
         let first: usize =
@@ -82,7 +82,19 @@ impl Probe for Workloads {
         let is_of_user = |workload: &Workload| {
             !workload.is_add_on && !workload.completes && workload.owner != Owner::Kubelet
         };
-        all.retain(|_, workload| is_of_user(workload) && workload.ready().next().is_some());
+        all.retain(|_, workload| is_of_user(workload));
+        let degraded: BTreeSet<String> = all
+            .iter()
+            .filter(|(name, workload)| cluster.observer.first_seen.is_degraded(name, workload))
+            .map(|(name, _)| name.clone())
+            .collect();
+        opening.found.gaps.extend(degraded.iter().map(|name| FunctionGap {
+            function: opening.function,
+            subject: Some(name.clone()),
+            state: GapState::Broken,
+            why: "it has fewer ready pods than at the start of the run".to_owned(),
+        }));
+        all.retain(|_, workload| workload.ready().next().is_some());
         if all.is_empty() {
             return Err(Unopened::Absent("workload other than its add-ons"));
         }
@@ -91,7 +103,7 @@ impl Probe for Workloads {
             cluster.api.lb.list("/api/v1/persistentvolumes", REQUEST_TIMEOUT).await.unwrap_or_default();
         let before = all.iter().map(|(name, workload)| {
             let mut before = Before::of(workload, &volumes);
-            if !workload.is_per_node() && cluster.observer.first_seen.is_degraded(name, workload) {
+            if !workload.is_per_node() && degraded.contains(name) {
                 (before.class, before.placement) = (WorkloadClass::Single, Placement::Degraded);
             }
             (name.clone(), before)

@@ -21,7 +21,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-pub(crate) use self::applications::losses;
+pub(crate) use self::{applications::losses, workloads::was_followed};
 use self::{
     course::Course,
     window::{HEARTBEAT_LAG, Window},

@@ -20,7 +20,7 @@ use recoup_model::{
 
 use super::{placement::is_off, window::Window};
 use crate::{
-    analysis::timeline::{Timeline, responses},
+    analysis::timeline::{Series, Timeline, responses},
     host::{Failure, Host},
     outcome::AssertionOutcome,
     risk_prediction::forecast_for,
@@ -42,6 +42,8 @@ struct Course<'t> {
     /// The first and the last time without a ready pod.
     down: Option<(Offset, Offset)>,
     outage: Duration,
+    /// Whether a node was off on which the workload had its only ready pods.
+    was_on_lost_node: bool,
     why: Option<&'t String>,
 }
 
@@ -55,8 +57,7 @@ struct Courses<'t> {
 impl<'t> Courses<'t> {
     /// `None` if the workloads were not observed.
     fn between(timeline: &'t Timeline, from: Offset, to: Offset) -> Option<Courses<'t>> {
-        let observation = Observation::Function { function: ClusterFunction::Workloads, node: None };
-        let series = timeline.series.iter().find(|series| series.stream.observation == observation)?;
+        let series: &Series = timeline.series.iter().find(|series| is_of_workloads(series))?;
         let targets: Vec<String> = timeline.targets();
         let mut all: BTreeMap<&String, Course<'t>> = BTreeMap::new();
         let mut previous: Offset = from;
@@ -77,6 +78,7 @@ impl<'t> Courses<'t> {
                     since: sent,
                     down: None,
                     outage: Duration::ZERO,
+                    was_on_lost_node: false,
                     why: None,
                 });
                 if course.last < previous && sent.since(course.last) > STEADY {
@@ -87,6 +89,7 @@ impl<'t> Courses<'t> {
                 if is_down {
                     course.down = Some((course.down.map_or(previous, |(first, _)| first), sent));
                     course.outage += sent.since(previous);
+                    course.was_on_lost_node |= state.node.is_some();
                 }
             }
             previous = sent;
@@ -133,10 +136,22 @@ impl<'t> Courses<'t> {
 }
 
 impl Course<'_> {
+    /// The placement that explains an outage.
+    fn placement(&self) -> Placement {
+        match self.state.placement {
+            Placement::OneReplica | Placement::OneNode | Placement::LocalVolume
+                if self.down.is_some() && !self.was_on_lost_node =>
+            {
+                Placement::Elsewhere
+            }
+            placement => placement,
+        }
+    }
+
     /// How a workload has failed. Its pods may only have been slow, unless their status or their placement says otherwise.
     fn failure(&self, window: Window, settings: &Availability) -> Failure {
         let is_on_lost_node: bool = window.phase != OutagePhase::AfterUndo
-            && !matches!(self.state.placement, Placement::Spread | Placement::PerNode);
+            && !matches!(self.placement(), Placement::Spread | Placement::PerNode | Placement::Elsewhere);
         if self.state.is_stuck || is_on_lost_node {
             return Failure::WrongResult;
         }
@@ -161,6 +176,16 @@ fn unexplained<'c, 't>(
     let (explained, others): (Vec<_>, Vec<_>) =
         failed.into_iter().partition(|course| host.explains(&course.failure(window, settings)));
     if others.is_empty() { explained } else { others }
+}
+
+/// Whether a workload was followed. One without a ready pod before the fault is not.
+pub(crate) fn was_followed(timeline: &Timeline, object: &str) -> bool {
+    let mut samples = timeline.series.iter().filter(|series| is_of_workloads(series)).flat_map(responses);
+    samples.any(|(.., response)| matches!(response, Observed::Workloads(all) if all.iter().any(|state| state.object == object)))
+}
+
+fn is_of_workloads(series: &Series) -> bool {
+    series.stream.observation == Observation::Function { function: ClusterFunction::Workloads, node: None }
 }
 
 /// The workloads that fail an assertion.
@@ -191,7 +216,7 @@ pub(super) fn outages(timeline: &Timeline, failed: &[&String]) -> Vec<WorkloadOu
         duration: Span(course.outage),
         recovered: !courses.is_down(course),
         missing: if courses.last.since(course.last) < STEADY { state.missing } else { 0 },
-        placement: state.placement,
+        placement: course.placement(),
         why: course.why.cloned(),
         forecast: course.down.and(forecast_for(timeline, &state.object)).map(ToString::to_string),
         failed: failed.contains(&&state.object),
@@ -236,7 +261,7 @@ pub(super) fn judge(
         .map(|course| match course.why.filter(|_| is_after_undo) {
             Some(why) => format!("{} ({why})", course.state.object),
             None if is_after_undo => course.state.object.clone(),
-            None => format!("{} ({})", course.state.object, course.state.placement),
+            None => format!("{} ({})", course.state.object, course.placement()),
         })
         .collect();
     let more: Option<String> =

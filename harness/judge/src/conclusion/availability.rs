@@ -183,7 +183,12 @@ impl<'r> ClusterResults<'r> {
         let workers = || self.cluster.with_role(NodeRole::Worker);
         (!verdicts.is_empty()).then(|| Applications {
             failed: distinct(failed),
-            inconclusive: verdicts.contains(&Verdict::Inconclusive),
+            inconclusive: verdicts.contains(&Verdict::Inconclusive)
+                || self
+                    .coverage
+                    .iter()
+                    .flat_map(|coverage| &coverage.gaps)
+                    .any(|gap| gap.function.is_of_user() && gap.state == GapState::Broken),
             tested_workers: workers().filter(|worker| self.row_without(&worker.name).is_some()).count(),
             workers: workers().count(),
         })

@@ -110,7 +110,7 @@ impl<'r> RowResults<'r> {
 
 /// Whether a reason is about the user's workloads, Services or load balancers.
 pub(super) fn is_of_user(reason: &Reason) -> bool {
-    matches!(reason.kind(), ReasonKind::Available | ReasonKind::Recovers)
+    matches!(reason.kind(), ReasonKind::Available | ReasonKind::Recovers | ReasonKind::Unmeasured)
         && ClusterFunction::from_key(&reason.ground.topic.subject).is_some_and(ClusterFunction::is_of_user)
 }
 

@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::{
-        discovery::{Backend, ExposedWorkload},
+        discovery::{Backend, ExposedWorkload, FunctionGap, GapState, Placement},
         forecast::Fate,
         function::ClusterFunction,
         observation::{FailureClass, Observed},
@@ -127,6 +127,23 @@ fn a_busy_host_explains_a_replica_that_is_slow_but_not_one_that_is_stuck() {
     };
     assert_eq!(failed(false), (Verdict::Inconclusive, Vec::new()));
     assert_eq!(failed(true), (Verdict::Fail, vec!["other".to_owned()]));
+}
+
+#[test]
+fn a_workload_that_the_run_has_already_broken_neither_passes_nor_refutes_its_forecast() {
+    let mut scenario =
+        showing("available: {of: [workloads], within: 20s, advisory: true, optional: true}", |_| None);
+    scenario.plan.risks = vec![forecast(Fate::UntilReturn)];
+    let (function, subject) = (ClusterFunction::Workloads, Some("web".into()));
+    scenario.plan.discovery.gaps =
+        vec![FunctionGap { function, subject, state: GapState::Broken, why: "no pod".into() }];
+    assert_eq!((scenario.judged().verdict, statuses(&scenario)), (Verdict::Inconclusive, Vec::new()));
+}
+
+#[test]
+fn one_replica_is_not_the_cause_of_an_outage_on_another_node() {
+    let scenario = showing(DURING, |time| Some(web(Single, (time < 20.0).then_some("w1"), 0)));
+    assert_eq!(covered(&scenario).0.workloads[0].placement, Placement::Elsewhere);
 }
 
 #[test]

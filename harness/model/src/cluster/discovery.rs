@@ -77,7 +77,7 @@ impl FunctionGap {
     /// The function with its node, or the object.
     pub fn title(&self) -> String {
         match &self.subject {
-            Some(object) if self.function.is_per_object() => object.clone(),
+            Some(object) if self.function.is_per_object() || self.function.is_of_user() => object.clone(),
             Some(node) => format!("{} on {node}", self.function),
             None => self.function.to_string(),
         }
@@ -159,6 +159,8 @@ pub enum Placement {
     OneNode,
     /// The pods are on several nodes.
     Spread,
+    /// No pod was on a lost node. Only the judge knows that.
+    Elsewhere,
     /// The workload is a DaemonSet.
     PerNode,
     /// The workload has fewer ready pods than at the start of the run.
@@ -172,6 +174,7 @@ impl fmt::Display for Placement {
             Placement::OneReplica => "it has one replica",
             Placement::OneNode => "all its ready replicas run on one node",
             Placement::Spread => "its replicas on several nodes were not ready at the same time",
+            Placement::Elsewhere => "it needs something that was lost; its own node kept running",
             Placement::PerNode => "its pods on the remaining nodes were not all ready",
             Placement::Degraded => "it had already lost a replica before this fault",
         })

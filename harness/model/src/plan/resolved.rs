@@ -16,6 +16,7 @@ use crate::{
     cluster::{
         configuration::Configuration,
         discovery::{Discovery, FunctionGap, GapState},
+        function::Group,
         risk::Risk,
         safeguard::Safeguard,
     },
@@ -85,7 +86,9 @@ impl ResolvedPlan {
         self.discovery.gaps.iter().filter(|gap| {
             let mut assertions = self.assertions.iter().filter_map(Assertion::availability);
             // `optional` allows for what recoup cannot measure, but not for a broken function that every cluster has.
-            let is_defect: bool = gap.state == GapState::Broken && !gap.function.is_discovered();
+            // A workload counts as broken only if this run has broken it, perhaps in an execution without a verdict.
+            let is_defect: bool =
+                gap.state == GapState::Broken && gap.function.properties().group != Group::Offered;
             gap.state == GapState::Unread
                 || gap.subject.is_some()
                     && assertions.any(|settings| {

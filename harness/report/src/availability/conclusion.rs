@@ -112,7 +112,10 @@ fn why_open(found: &Availability) -> String {
 }
 
 fn already_broken(found: &Availability) -> String {
-    match Vec::from_iter(found.gaps.iter().filter(|gap| gap.state == GapState::Broken))[..] {
+    match Vec::from_iter(
+        found.gaps.iter().filter(|gap| gap.state == GapState::Broken && !gap.function.is_of_user()),
+    )[..]
+    {
         [] => String::new(),
         [gap] => {
             format!(" {}", sentence(&format!("{} was already broken before the first fault", gap.title())))
