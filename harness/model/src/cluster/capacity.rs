@@ -9,6 +9,8 @@ const NODE: u64 = 300;
 const PROBES: u64 = 350;
 /// The CPU time that a burst of work, such as the boot of a node, adds, in millicores.
 const BURST: u64 = 1000;
+/// The CPU time that any other recovery adds, such as the restart of an etcd member, in millicores.
+const RECOVERY: u64 = 250;
 
 /// The CPU time that a host must provide.
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +34,9 @@ impl HostLoad {
         (used.all_ms() > 0).then(|| HostLoad { cpus, millicores: u64::from(permille) * cpus })
     }
 
-    /// The same load, with one more CPU if the experiment needs room for a burst of work.
+    /// The same load during a fault: with one more CPU if the experiment needs room for a burst of work.
     pub fn with_burst(self, has_burst: bool) -> HostLoad {
-        HostLoad { millicores: self.millicores + if has_burst { BURST } else { 0 }, ..self }
+        HostLoad { millicores: self.millicores + if has_burst { BURST } else { RECOVERY }, ..self }
     }
 
     /// Whether the host is too small, because the load leaves less than 10 % of its CPU time idle.
@@ -63,6 +65,7 @@ mod tests {
         };
         assert!(load(2, 870, 50).saturates() && !load(2, 300, 700).saturates());
         assert_eq!([2, 4].map(|cpus| load(cpus, 600, 0).with_burst(true).saturates()), [true, false]);
+        assert_eq!([850, 750].map(|used| load(2, used, 0).with_burst(false).saturates()), [true, false]);
         assert!(HostLoad::measured(&Processors::default()).is_none());
     }
 }
