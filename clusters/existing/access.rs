@@ -224,7 +224,7 @@ impl ConnectedCluster {
 
     /// Lists the nodes. Falls back to the API server's watch cache, which works while etcd is down.
     async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
-        match self.api.lb.list("/api/v1/nodes", FIRST_REQUEST_LIMIT).await {
+        match self.api.lb.list_trimmed("/api/v1/nodes", FIRST_REQUEST_LIMIT).await {
             Err(failure) if !is_denied(&failure) => {
                 self.api.lb.list_at_once("/api/v1/nodes?resourceVersion=0", FIRST_REQUEST_LIMIT).await
             }

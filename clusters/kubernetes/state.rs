@@ -132,7 +132,7 @@ impl KubernetesCluster {
 
     /// Lists the cluster's current nodes, except for the skipped nodes.
     pub async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
-        let mut nodes = self.api.lb.list(self.skipped_nodes.list_path(), REQUEST_TIMEOUT).await?;
+        let mut nodes = self.api.lb.list_trimmed(self.skipped_nodes.list_path(), REQUEST_TIMEOUT).await?;
         self.skipped_nodes.remove_from(&mut nodes);
         Ok(nodes)
     }

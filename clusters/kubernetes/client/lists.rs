@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use backon::{ConstantBuilder, Retryable as _};
+use k8s_openapi::{Metadata, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 
 use super::{
     api::Server,
@@ -34,7 +35,28 @@ struct Position {
     next: Option<String>,
 }
 
+/// An object without its `managedFields`, which would take most of its memory.
+struct Trimmed<T>(T);
+
+impl<'de, T: Deserialize<'de> + Metadata<Ty = ObjectMeta>> Deserialize<'de> for Trimmed<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut object: T = T::deserialize(deserializer)?;
+        object.metadata_mut().managed_fields = None;
+        Ok(Trimmed(object))
+    }
+}
+
 impl Server {
+    /// Like [`list`](Self::list), but drops the `managedFields` of each object. Use this for long lists.
+    pub async fn list_trimmed<T: DeserializeOwned + Metadata<Ty = ObjectMeta>>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        let all: Vec<Trimmed<T>> = self.list(path, limit).await?;
+        Ok(all.into_iter().map(|trimmed| trimmed.0).collect())
+    }
+
     /// Lists objects page by page, with the timeout `limit` for each page. `path` must not set a
     /// `resourceVersion`.
     pub async fn list<T: DeserializeOwned>(

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use recoup_model::cluster::{
     observation::Failure,
     workloads::{DisruptionBudget, Workload, Workloads},
@@ -20,7 +20,7 @@ use crate::kubernetes::{
         api::{REQUEST_TIMEOUT, Server},
         lists::retried,
     },
-    objects::states::name,
+    objects::{actions::unless_missing, states::name},
 };
 
 /// The fields of a Deployment, a StatefulSet or a DaemonSet that say how many pods it should have.
@@ -62,12 +62,22 @@ pub struct Listing {
     pub incomplete: Option<Failure>,
 }
 
+/// Lists some fields of objects.
+async fn list_fields<T: DeserializeOwned>(server: &Server, path: &str) -> Result<Vec<T>, Failure> {
+    empty_if_unserved(retried(|| server.list(path, REQUEST_TIMEOUT)).await)
+}
+
+/// Lists complete objects.
+pub async fn list<T>(server: &Server, path: &str) -> Result<Vec<T>, Failure>
+where
+    T: DeserializeOwned + k8s_openapi::Metadata<Ty = ObjectMeta>,
+{
+    empty_if_unserved(retried(|| server.list_trimmed(path, REQUEST_TIMEOUT)).await)
+}
+
 /// A resource that the cluster does not serve has no objects.
-pub async fn list<T: DeserializeOwned>(server: &Server, path: &str) -> Result<Vec<T>, Failure> {
-    match retried(|| server.list(path, REQUEST_TIMEOUT)).await {
-        Err(failure) if failure.status == Some(404) => Ok(Vec::new()),
-        listed => listed,
-    }
+fn empty_if_unserved<T>(listed: Result<Vec<T>, Failure>) -> Result<Vec<T>, Failure> {
+    unless_missing(listed).map(Option::unwrap_or_default)
 }
 
 /// The number of pods that each Deployment, StatefulSet and DaemonSet asks for.
@@ -78,7 +88,7 @@ impl DesiredCounts {
     pub async fn read(server: &Server, scope: &str) -> Result<DesiredCounts, Failure> {
         let read = |kind: &'static str| async move {
             let all: Vec<Controller> =
-                list(server, &format!("/apis/apps/v1{scope}/{}s", kind.to_lowercase())).await?;
+                list_fields(server, &format!("/apis/apps/v1{scope}/{}s", kind.to_lowercase())).await?;
             Ok::<_, Failure>(all.into_iter().map(move |controller| (kind, controller)))
         };
         let (deployments, stateful_sets, daemon_sets) =
@@ -104,7 +114,7 @@ impl Listing {
     /// If the pods cannot be listed.
     pub async fn read(server: &Server) -> Result<Listing, Failure> {
         let (pods, desired, budgets) = tokio::join!(
-            list::<Pod>(server, ALL_PODS),
+            list_fields::<Pod>(server, ALL_PODS),
             DesiredCounts::read(server, ""),
             list(server, "/apis/policy/v1/poddisruptionbudgets")
         );

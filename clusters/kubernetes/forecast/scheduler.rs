@@ -102,7 +102,7 @@ struct Replacement<'w> {
     volumes: Vec<&'w NodeSelector>,
     required: Vec<Domains<'w>>,
     forbidden: Vec<Domains<'w>>,
-    spread: Vec<Domains<'w>>,
+    crowded: Vec<Domains<'w>>,
 }
 
 impl Replacement<'_> {
@@ -120,7 +120,7 @@ impl Replacement<'_> {
             () if !node.is_selected_by(pod) => Mismatch::Selector,
             () if !node.is_tolerated_by(pod) => Mismatch::Taint,
             () if self.forbidden.iter().any(|domains| domains.contains(node)) => Mismatch::AntiAffinity,
-            () if !self.spread.iter().all(|domains| domains.contains(node)) => Mismatch::Spread,
+            () if !self.crowded.iter().all(|domains| domains.excludes(node)) => Mismatch::Spread,
             () if pod.ports().any(|port| port.host_port != 0 && is_taken(port.host_port, &port.protocol)) => {
                 Mismatch::HostPort
             }
@@ -185,7 +185,7 @@ pub(super) fn place<'w>(
         volumes,
         required: topology::required(world, pod),
         forbidden: topology::forbidden(world, pod),
-        spread: topology::within_skew(world, loss, pod),
+        crowded: topology::crowded(world, loss, pod),
     };
     let mut closest: Option<(Mismatch, &Node<'_>)> = None;
     let (mut fitting, mut spare, mut may_preempt) = (0, 0.0, false);

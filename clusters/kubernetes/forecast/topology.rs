@@ -24,6 +24,11 @@ impl<'w> Domains<'w> {
         }
     }
 
+    /// Whether the node has the label, with another value.
+    pub fn excludes(&self, node: &Node<'_>) -> bool {
+        node.labels.get(self.key).is_some_and(|value| !self.values.contains(value))
+    }
+
     pub fn contains(&self, node: &Node<'_>) -> bool {
         node.labels.get(self.key).is_some_and(|value| self.values.contains(value))
     }
@@ -78,8 +83,8 @@ pub(super) fn forbidden<'w>(world: &World<'w>, pod: &'w Pod) -> Vec<Domains<'w>>
     own.chain(others.map(|(other, key, _)| Domains::of(world, key, [*other]))).collect()
 }
 
-/// For each strict spread constraint of a pod, the domains that may take its replacement.
-pub(super) fn within_skew<'w>(world: &World<'w>, loss: &Loss<'_>, pod: &'w Pod) -> Vec<Domains<'w>> {
+/// For each strict spread constraint of a pod, the domains in which its replacement would exceed `maxSkew`.
+pub(super) fn crowded<'w>(world: &World<'w>, loss: &Loss<'_>, pod: &'w Pod) -> Vec<Domains<'w>> {
     let strict = pod
         .spec
         .topology_spread_constraints
@@ -100,9 +105,6 @@ fn spread<'w>(
             && (constraint.node_taints_policy.as_deref() != Some("Honor")
                 || !loss.has(node) && node.is_tolerated_by(pod))
     };
-    let eligible = world.nodes.iter().filter(is_eligible);
-    let mut counts: BTreeMap<&String, i32> =
-        eligible.filter_map(|node| Some((node.labels.get(key)?, 0))).collect();
     let is_peer = |other: &&Pod| {
         other.is_active()
             && constraint
@@ -113,21 +115,17 @@ fn spread<'w>(
     };
     let peers =
         world.index.select(pod.namespace(), constraint.label_selector.as_ref()).into_iter().filter(is_peer);
-    for node in
-        peers.filter_map(|peer| world.node_of(peer)).filter(is_eligible).filter(|node| !loss.has(node))
-    {
-        node.labels
-            .get(key)
-            .and_then(|value| counts.get_mut(value))
-            .into_iter()
-            .for_each(|count| *count += 1);
-    }
-    let lacks_domains: bool =
-        i32::try_from(counts.len()).is_ok_and(|domains| domains < constraint.min_domains.unwrap_or(1));
-    let least: i32 = counts.values().copied().min().filter(|_| !lacks_domains).unwrap_or(0);
+    let hosts = peers.filter_map(|peer| world.node_of(peer)).filter(is_eligible).filter(|node| !loss.has(node));
+    // Only the domains that have a peer, because there may be thousands of others.
+    let mut counts: BTreeMap<&String, i32> = BTreeMap::new();
+    hosts.filter_map(|node| node.labels.get(key)).for_each(|value| *counts.entry(value).or_default() += 1);
+    let mut domains = world.nodes.iter().filter(is_eligible).filter_map(|node| node.labels.get(key));
+    let is_least_zero: bool = domains.any(|value| !counts.contains_key(value))
+        || i32::try_from(counts.len()).is_ok_and(|domains| domains < constraint.min_domains.unwrap_or(1));
+    let least: i32 = counts.values().copied().min().filter(|_| !is_least_zero).unwrap_or(0);
     let own: i32 = parse(constraint.label_selector.as_ref())
         .is_some_and(|selector| selector.matches(&pod.metadata.labels))
         .into();
-    let allowed = counts.into_iter().filter(|(_, count)| count + own - least <= constraint.max_skew);
-    Domains { key, values: allowed.map(|(value, _)| value).collect() }
+    let crowded = counts.into_iter().filter(|(_, count)| count + own - least > constraint.max_skew);
+    Domains { key, values: crowded.map(|(value, _)| value).collect() }
 }
