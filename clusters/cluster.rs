@@ -11,6 +11,7 @@ use recoup_model::{
         application::Scope,
         configuration::Configuration,
         discovery::Discovery,
+        drain::DrainLog,
         function::ClusterFunction,
         inventory::Inventory,
         membership::ListedMember,
@@ -24,6 +25,7 @@ use recoup_model::{
     record::{event::WatchEvent, processors::Processors},
     streams::Streams,
     suite::WorkloadSpec,
+    time::Offset,
 };
 
 use crate::{
@@ -117,6 +119,20 @@ pub trait Observer: Send + Sync {
     }
 }
 
+/// The arguments of [`Cluster::drain`].
+pub struct DrainRequest<'a> {
+    /// The node, which is already cordoned.
+    pub node: &'a str,
+    /// For how long the drain may make no progress.
+    pub limit: Duration,
+    /// The entries that consent to evictions.
+    pub accepted: &'a [AcceptedRisk],
+    /// The clock of the run.
+    pub now: &'a (dyn Fn() -> Offset + Sync),
+    /// Receives what the drain does, or waits for.
+    pub progress: &'a (dyn Fn(String) + Sync),
+}
+
 /// What limits recoup's own pods on a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodSupport {
@@ -188,6 +204,14 @@ pub trait Cluster:
         Ok(())
     }
 
+    /// Evicts the pods of a node, and waits for their replacements. This may take many minutes.
+    ///
+    /// # Errors
+    /// If recoup cannot follow the pods, or lacks the RBAC permissions. A drain that hangs is not an error.
+    async fn drain(&self, _request: &DrainRequest<'_>) -> Result<DrainLog, ClusterError> {
+        Ok(DrainLog::default())
+    }
+
     /// Runs an operation through the vendor's driver, if the provider allows that driver.
     async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
         Drivers::default().operate(action).await
@@ -222,11 +246,13 @@ pub trait Fixtures: Send + Sync {
 
     /// Prepares the `streams` that test these functions, and finds the objects that provide them. The result also
     /// says what is absent, already broken or not measurable. Call this after [`Self::fixture`]. It can take a minute.
+    /// Of too many Services, it prefers those with a pod on the `target` node.
     async fn open_functions(
         &self,
         _functions: &[ClusterFunction],
         _streams: &[Stream],
         _accepted: &[AcceptedRisk],
+        _target: Option<&str>,
     ) -> Discovery {
         Discovery::default()
     }

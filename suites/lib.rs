@@ -77,6 +77,8 @@ suites![
     "state/apiserver",
     "state/etcd",
     "state/node",
+    // Late, because evicted pods do not return to their nodes.
+    "drain/nodes",
     // Last, because they change the cluster permanently.
     "certificates/key-rotation",
     "etcd/member-replacement",
@@ -85,7 +87,8 @@ suites![
 ];
 
 /// The built-in acceptance files, by name, and the suites that they include.
-pub const ACCEPTANCE: [(&str, &str); 8] = [
+pub const ACCEPTANCE: [(&str, &str); 9] = [
+    ("customer", include_str!("acceptance/customer.yaml")),
     ("managed", include_str!("acceptance/managed.yaml")),
     ("self-managed", include_str!("acceptance/self-managed.yaml")),
     ("provider/steady.yaml", include_str!("acceptance/provider/steady.yaml")),

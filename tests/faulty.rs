@@ -434,8 +434,9 @@ impl Fixtures for Faulty {
         functions: &[ClusterFunction],
         streams: &[Stream],
         accepted: &[AcceptedRisk],
+        target: Option<&str>,
     ) -> Discovery {
-        self.inner.open_functions(functions, streams, accepted).await
+        self.inner.open_functions(functions, streams, accepted, target).await
     }
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {

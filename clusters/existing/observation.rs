@@ -10,8 +10,9 @@ use recoup_model::{
     cluster::observation::{
         Conn, Endpoint, Failure, FailureClass, Freshness, LEASES, Observation, Observed as Response, Route,
     },
+    cluster::{discovery::Discovery, function::ClusterFunction},
     history::{Resource, WatchTarget},
-    probes::{ProbeSpecs, Rate, RateSpec, Stream},
+    probes::{ProbeSpecs, Rate, RateSpec, Stream, offering_stream},
     remedy::Remedy,
     streams::{self, Streams},
     suite::WorkloadSpec,
@@ -58,6 +59,8 @@ pub struct ObservationOptions {
     pub read_only: bool,
     /// URLs outside the Kubernetes API to probe, such as an application's ingress.
     pub urls: Vec<String>,
+    /// Whether to send requests to the Services and load balancers of the cluster.
+    pub probes_workloads: bool,
     /// The streams that the user declared.
     pub declared: Streams,
     /// Where the binary of the echo pods comes from. Without it, no pods are deployed.
@@ -224,6 +227,9 @@ impl Observed {
     ) -> Result<(), ClusterError> {
         let urls = self.open_urls(&options.urls)?;
         self.choose_streams(options, urls).await;
+        if options.probes_workloads {
+            interrupted.run_until_cancelled(self.add_workload_streams()).await;
+        }
         if options.checks_state {
             interrupted.run_until_cancelled(self.choose_watches()).await;
         }
@@ -248,6 +254,14 @@ impl Observed {
             return Err(ClusterError::Kubeconfig { why, source: None });
         }
         Ok(())
+    }
+
+    async fn add_workload_streams(&mut self) {
+        let functions = [ClusterFunction::NewConnections, ClusterFunction::KeepAlive];
+        let found: Discovery = self.cluster.open_functions(&functions, &[], &[], None).await;
+        self.not_testable.extend(found.gaps_of(ClusterFunction::NewConnections).map(ToString::to_string));
+        self.streams
+            .extend(found.offerings.into_iter().map(|(function, object)| offering_stream(function, object)));
     }
 
     /// Watches each resource cluster-wide or, if RBAC does not allow that, in the user's namespace.

@@ -11,6 +11,7 @@ use recoup_model::{
         application::Scope,
         configuration::Configuration,
         discovery::Discovery,
+        drain::DrainLog,
         function::ClusterFunction,
         inventory::Inventory,
         membership::ListedMember,
@@ -47,6 +48,7 @@ use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterHealth, Fixture, Fixtures, LoadGenerator,
     LoadSettings, LoadTarget, Nodes, Objects, Observer, ReadBack, WatchCallback, WriteHistory,
     application::{Application, Component},
+    cluster::DrainRequest,
     cluster::{CollectedAttempts, Cursor, PodSupport},
 };
 
@@ -185,6 +187,14 @@ impl Cluster for KubernetesCluster {
         ))
     }
 
+    async fn drain(&self, request: &DrainRequest<'_>) -> Result<DrainLog, ClusterError> {
+        let shares_host: bool =
+            self.fingerprint.provider.shares_host() || self.fingerprint.is_existing_on_this_host();
+        Box::pin(super::drain::run(&self.api.lb, request, shares_host))
+            .await
+            .map_err(crate::error::while_doing("drain the node"))
+    }
+
     async fn confirm_power_off(&self, node: &str) -> Result<(), ClusterError> {
         self.await_silence(node).await
     }
@@ -215,8 +225,9 @@ impl Fixtures for KubernetesCluster {
         functions: &[ClusterFunction],
         streams: &[Stream],
         accepted: &[AcceptedRisk],
+        target: Option<&str>,
     ) -> Discovery {
-        Box::pin(self.open_function_probes(functions, streams, accepted)).await
+        Box::pin(self.open_function_probes(functions, streams, accepted, target)).await
     }
 
     fn pod_template(&self) -> serde_json::Value {

@@ -6,6 +6,7 @@ mod cleanup;
 pub(crate) mod client;
 mod cluster;
 mod discovery;
+mod drain;
 pub(crate) mod etcd;
 #[cfg(test)]
 pub(crate) mod example;

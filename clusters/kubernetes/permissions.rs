@@ -420,6 +420,12 @@ impl Permissions {
                 self.add(namespace, "pods/eviction", None, &["create"]);
                 drain.of.iter().for_each(|of| self.add_pods(of, &["list"]));
             }
+            Step::MaintainNode(_) => {
+                self.add(None, "nodes", None, &["get", "patch"]);
+                self.add(None, "pods", None, &["list", "watch"]);
+                self.add(None, "pods/eviction", None, &["create"]);
+                self.add_diagnosis(None);
+            }
             Step::Clone(clone) => {
                 let namespace = clone.deployment.split('/').next();
                 self.add(namespace, DEPLOYMENT, None, &["get", "create", "delete"]);

@@ -158,6 +158,7 @@ impl TestServer {
 
 fn options(file: &Path, context: Option<&str>) -> ObservationOptions {
     ObservationOptions {
+        probes_workloads: false,
         kubeconfig: KubeconfigOptions { file: Some(file.to_owned()), context: context.map(str::to_owned) },
         namespace: None,
         read_only: false,

@@ -54,6 +54,9 @@ spec:
     - question: Do the API, DNS and Services work without a worker, and does that worker come back?
       level: should
       experiments: [failover/worker]
+    - question: Can the nodes be drained one at a time, without a dropped request to workloads that have several replicas?
+      level: should
+      experiments: [drain/nodes]
     - question: Does the cluster survive the loss of the workers in one zone?
       level: should
       experiments: [node/zone-loss]

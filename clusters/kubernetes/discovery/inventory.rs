@@ -39,6 +39,11 @@ pub fn of(cluster: &KubernetesCluster, nodes: &[Node], listing: &Listing) -> Res
     let is_ready = |node: &Node| ready_condition(node).is_some_and(|ready| ready.status == "True");
     Ok(Inventory {
         nodes: with_host.map(|node| (name(&node.metadata).to_owned(), is_ready(node))).collect(),
+        cordoned: nodes
+            .iter()
+            .filter(|node| node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true)))
+            .map(|node| name(&node.metadata).to_owned())
+            .collect(),
         own_hosts: own_hosts(&cluster.fingerprint, nodes, &listing.pods),
         workloads: listing.workloads.clone(),
         budgets: listing.budgets.clone(),

@@ -7,4 +7,6 @@ pub mod listing;
 mod own_host;
 pub mod pod;
 pub mod pod_index;
+pub mod pod_watch;
+pub mod unready_pods;
 pub mod workloads;

@@ -28,7 +28,9 @@ pub struct Pod {
 pub struct Metadata {
     pub name: String,
     pub namespace: String,
+    pub uid: String,
     pub resource_version: String,
+    pub finalizers: Box<[String]>,
     pub labels: Labels,
     owner_references: Vec<OwnerReference>,
     deletion_timestamp: Option<IgnoredAny>,
@@ -47,6 +49,7 @@ struct OwnerReference {
 pub struct Spec {
     pub node_name: String,
     pub priority: i32,
+    pub termination_grace_period_seconds: u64,
     pub priority_class_name: String,
     pub preemption_policy: Option<String>,
     pub restart_policy: Option<String>,
@@ -74,6 +77,14 @@ pub struct Container {
     pub ports: Box<[Port]>,
     pub readiness_probe: Option<Box<Probe>>,
     pub startup_probe: Option<Box<Probe>>,
+    pub liveness_probe: Option<Box<Probe>>,
+    lifecycle: Lifecycle,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Lifecycle {
+    pre_stop: Option<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
@@ -133,6 +144,8 @@ impl Resources {
 pub struct Volume {
     pub persistent_volume_claim: Option<PvcReference>,
     pub host_path: Option<IgnoredAny>,
+    empty_dir: Option<IgnoredAny>,
+    ephemeral: Option<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
@@ -142,10 +155,29 @@ pub struct PvcReference {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Status {
     phase: String,
     conditions: Box<[Condition]>,
+    container_statuses: Box<[ContainerStatus]>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ContainerStatus {
+    state: ContainerState,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ContainerState {
+    terminated: Option<Terminated>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Terminated {
+    exit_code: i32,
 }
 
 #[derive(Default, Deserialize)]
@@ -189,8 +221,29 @@ impl Pod {
     }
 
     pub fn is_ready(&self) -> bool {
-        self.is_active()
+        self.is_active() && self.is_serving()
+    }
+
+    /// Whether the pod is Ready, even if it is being deleted. Services use such pods while they have no others.
+    pub fn is_serving(&self) -> bool {
+        !self.has_terminated()
             && self.status.conditions.iter().any(|found| found.r#type == "Ready" && found.status == "True")
+    }
+
+    /// Whether a container has exited because of SIGKILL.
+    pub fn was_killed(&self) -> bool {
+        let mut exits =
+            self.status.container_statuses.iter().filter_map(|status| status.state.terminated.as_ref());
+        exits.any(|exit| exit.exit_code == 137)
+    }
+
+    pub fn has_pre_stop(&self) -> bool {
+        self.spec.containers.iter().any(|container| container.lifecycle.pre_stop.is_some())
+    }
+
+    /// Whether the pod has a volume that is deleted with it.
+    pub fn has_empty_dir(&self) -> bool {
+        self.spec.volumes.iter().any(|volume| volume.empty_dir.is_some() || volume.ephemeral.is_some())
     }
 
     /// Whether the pod may exit permanently, as that of a Job does.

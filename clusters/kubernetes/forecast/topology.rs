@@ -115,7 +115,8 @@ fn spread<'w>(
     };
     let peers =
         world.index.select(pod.namespace(), constraint.label_selector.as_ref()).into_iter().filter(is_peer);
-    let hosts = peers.filter_map(|peer| world.node_of(peer)).filter(is_eligible).filter(|node| !loss.has(node));
+    let hosts =
+        peers.filter_map(|peer| world.node_of(peer)).filter(is_eligible).filter(|node| !loss.has(node));
     // Only the domains that have a peer, because there may be thousands of others.
     let mut counts: BTreeMap<&String, i32> = BTreeMap::new();
     hosts.filter_map(|node| node.labels.get(key)).for_each(|value| *counts.entry(value).or_default() += 1);

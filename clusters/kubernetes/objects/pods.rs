@@ -113,23 +113,33 @@ impl ObjectApi {
         join_all(deletions).await.into_iter().collect::<Result<(), _>>().map(|()| true)
     }
 
+    /// Sends one request to the eviction API. It also succeeds if the pod is gone.
+    pub(crate) async fn evict_pod(
+        &self,
+        namespace: &str,
+        name: &str,
+        uid: Option<&str>,
+        dry_run: bool,
+    ) -> Result<(), Failure> {
+        let api: Api<ApiPod> = Api::namespaced(self.client(), namespace);
+        let settings = PostParams { dry_run, ..PostParams::default() };
+        let eviction: Value = json!({
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": { "name": name },
+            "deleteOptions": { "preconditions": { "uid": uid } },
+        });
+        let evicting = api.create_subresource::<Value, Value>("eviction", name, &settings, &eviction);
+        unless_gone(self.within(REQUEST_TIMEOUT, evicting).await)
+    }
+
     pub(super) async fn evict(&self, pods: &[Pod]) -> Result<bool, Failure> {
         let evictions = pods.iter().map(|pod| async move {
-            let api = self.collection_of(pod);
-            let name = &pod.state.name;
-            let settings = PostParams::default();
-            let eviction = json!({
-                "apiVersion": "policy/v1",
-                "kind": "Eviction",
-                "metadata": { "name": name },
-                "deleteOptions": { "preconditions": { "uid": pod.uid } },
-            });
-            let evicting = api.create_subresource::<Value, Value>("eviction", name, &settings, &eviction);
-            unless_gone(self.within(REQUEST_TIMEOUT, evicting).await).map_err(|failure| {
+            let (namespace, name) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), &pod.state.name);
+            self.evict_pod(namespace, name, pod.uid.as_deref(), false).await.map_err(|failure| {
                 let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else {
                     return failure;
                 };
-                let namespace = pod.namespace.as_deref().unwrap_or(NAMESPACE);
                 let why = failure.text();
                 let text = format!("a PodDisruptionBudget blocks the eviction of {namespace}/{name}: {why}");
                 Failure { cause: failure.cause, ..Failure::answered(status, text) }

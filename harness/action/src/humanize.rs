@@ -120,6 +120,15 @@ pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     }
 }
 
+/// Like [`list`], but names at most three items: `a, b, c and 2 more`.
+pub fn some(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut items = items.into_iter();
+    let mut named: Vec<String> = items.by_ref().take(3).map(|item| item.to_string()).collect();
+    let more: usize = items.count();
+    named.extend((more > 0).then(|| format!("{more} more")));
+    list(named)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -292,8 +292,12 @@ impl LiveJudge {
         });
         let milestones: Vec<MilestoneResult> = milestones.collect();
         let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one));
-        let assertions: Vec<AssertionResult> =
+        let mut assertions: Vec<AssertionResult> =
             assertions.chain(super::steps::conditions(timeline)).map(|one| attribution.apply(one)).collect();
+        let drains = crate::drain::judge(timeline, &mut attribution);
+        (result.drains, result.untested) =
+            (drains.results, [plan.untested.clone(), drains.untested].concat());
+        assertions.extend(drains.conditions);
         let mut impacts = Impacts::of(timeline);
         let mut state = crate::state::judge(timeline, &impacts, &mut attribution);
         for (process, node, at) in &state.known_exits {
@@ -309,7 +313,6 @@ impl LiveJudge {
         });
         result.instance.clone_from(&self.instance);
         result.earlier.clone_from(&plan.earlier);
-        result.untested.clone_from(&plan.untested);
         result.flags.clone_from(&plan.flags);
         result.faults = fault_windows(timeline, &evidence);
         (result.milestones, result.assertions, result.invariants) =

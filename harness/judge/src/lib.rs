@@ -29,6 +29,7 @@ mod availability;
 mod balance;
 mod conclusion;
 mod decision;
+mod drain;
 mod drained;
 mod error;
 mod evidence;

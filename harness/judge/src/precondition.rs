@@ -329,6 +329,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
 /// These changes are expected:
 ///
 /// - A vendor operation may replace nodes, as long as their number does not drop.
+/// - An autoscaler may add nodes for the pods of a drained node.
 /// - A target node may be cordoned or leave, because a cloud provider removes a powered-off node.
 pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let lists = node_lists(timeline);
@@ -340,7 +341,8 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let has = |list: &[NodeState], name: &str| list.iter().any(|node| node.name == name);
     let mut found = BTreeSet::new();
     for &(.., list) in &lists {
-        let joined = list.iter().filter(|node| !has(first, &node.name)).map(|node| (&*node.name, "joined"));
+        let joined = list.iter().filter(|node| !has(first, &node.name) && !timeline.plan.maintains_node());
+        let joined = joined.map(|node| (&*node.name, "joined"));
         let left = first.iter().filter(|node| !has(list, &node.name) && !targets.contains(&node.name));
         let left = left.map(|node| (&*node.name, "left"));
         let open = |name: &str| first.iter().any(|node| node.name == name && !node.is_cordoned());

@@ -92,6 +92,9 @@ pub enum Level {
 pub struct Question {
     /// The text of the question. Phrase it so that `yes` is the desired result.
     pub question: String,
+    /// The ID of the buyer's requirement that the question stands for, for example `K8S10`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requirement: Option<String>,
     /// Whether the question affects the verdict (default `must`).
     #[serde(default)]
     pub level: Level,

@@ -37,6 +37,7 @@ pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
         let row = [question(one), one.answer.to_string(), explanations(run, one).join(" ")];
         text += &format!("| {} |\n", row.map(|cell| escape(&cell)).join(" | "));
     }
+    text += &crate::text::section("\n", [crate::drain::markdown(run)].into_iter(), "");
     text += &crate::inspection::markdown(run);
     text += "\nreport.html shows each experiment with its budgets and measurements.\n\n";
     text.extend(file.spec.target.iter().map(|target| format!("- Intended for: {}\n", escape(target))));
@@ -127,10 +128,9 @@ fn results<'r>(run: &'r RunResult, answered: &Answered) -> impl Iterator<Item = 
 }
 
 fn question(one: &Answered) -> String {
-    match one.question.level {
-        Level::Must => one.question.question.clone(),
-        Level::Should => format!("{} (not required)", one.question.question),
-    }
+    let id: String = one.question.requirement.as_ref().map(|id| format!("{id}: ")).unwrap_or_default();
+    let level: &str = if one.question.level == Level::Should { " (not required)" } else { "" };
+    format!("{id}{}{level}", one.question.question)
 }
 
 /// Describes each experiment behind the answer to a question. Of several repetitions, the worst is described.

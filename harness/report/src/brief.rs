@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use recoup_model::{
     humanize::count,
-    result::{ExperimentResult, RunResult, Verdict},
+    result::{ExperimentResult, ReasonKind, RunResult, Verdict},
     trials::repetition::group,
 };
 
@@ -63,6 +63,7 @@ pub fn brief(run: &RunResult) -> String {
     }
     out += &compared(run, false);
     out += &crate::availability::terminal(run, WIDTH);
+    out += &crate::drain::terminal(run, WIDTH);
     out += &crate::inspection::terminal(run, WIDTH);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     for cluster in &run.clusters {
@@ -154,8 +155,8 @@ impl<'a> Blocks<'a> {
         let summary = wording::summarize(experiment);
         let earlier = wording::earlier_attempts(experiment).map(|text| format!("- {text}"));
         if experiment.verdict == Verdict::Pass {
-            // An outage of the user's own stream is never cut off.
-            self.out += &match wording::has_declared_outage(experiment) {
+            // An outage of the user's own stream or workload is never cut off.
+            self.out += &match wording::has_declared_outage(experiment) || !experiment.drains.is_empty() {
                 true => wrap_at(&summary, INDENT, WIDTH),
                 false => format!("{INDENT}{}\n", first_clauses(&clean(&summary))),
             };
@@ -164,6 +165,9 @@ impl<'a> Blocks<'a> {
             let failed = experiment.verdict == Verdict::Fail;
             let reasons = wording::further_reasons(experiment).into_iter();
             let reasons = reasons.filter(|reason| !wording::is_summarized_milestone(experiment, reason));
+            // The findings of a drain have a section of their own.
+            let reasons =
+                reasons.filter(|reason| experiment.drains.is_empty() || reason.kind() != ReasonKind::Drain);
             let reasons = reasons.map(|reason| format!("- {}", reason.text));
             // The reason for a regression already includes the times of all attempts.
             let confirming = !wording::regressions(experiment).is_empty();

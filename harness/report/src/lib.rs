@@ -10,6 +10,7 @@ mod check;
 mod comparison;
 mod debrief;
 mod distributions;
+mod drain;
 mod exploration;
 mod files;
 mod forecast;

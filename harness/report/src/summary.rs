@@ -82,6 +82,7 @@ fn body(run: &RunResult) -> String {
     out += &crate::untested::markdown(run);
     out.extend(next_after_run(run).map(|next| format!("**Next:** {next}\n\n")));
     out += &crate::availability::markdown(run);
+    out += &crate::drain::markdown(run);
     let mut groups = Group::all(run);
     let did_not_pass = |one: &ExperimentResult| matches!(one.verdict, Verdict::Fail | Verdict::Inconclusive);
     let mut shown = groups.len();

@@ -36,6 +36,7 @@ pub fn terminal(run: &RunResult) -> String {
     }
     out += &compared(run, true);
     out += &crate::availability::terminal(run, WIDTH);
+    out += &crate::drain::terminal(run, WIDTH);
     out += &crate::inspection::terminal(run, WIDTH);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&wording::describe_cluster(cluster), "")));

@@ -373,7 +373,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let failed = |verdict: Verdict| verdict == Verdict::Fail;
     let (missed, reached): (Vec<&MilestoneResult>, Vec<&MilestoneResult>) =
         key_milestones(experiment).into_iter().partition(|one| failed(one.verdict));
-    if let Some(summary) = crate::availability::summary(experiment) {
+    if let Some(summary) =
+        crate::availability::summary(experiment).or_else(|| crate::drain::summary(experiment))
+    {
         return with_own_outages(summary);
     }
     // Invariants come first, because data loss is worse than slow recovery.

@@ -29,6 +29,10 @@ pub struct Consent {
     pub no_workers: bool,
     /// Every experiment may disrupt a majority of etcd or all API servers of an existing cluster.
     pub api_outage: bool,
+    /// Every experiment may drain the nodes of an existing cluster.
+    pub drain: bool,
+    /// `maintainNode` may evict pods with an `emptyDir`.
+    pub empty_dirs: bool,
     /// `failover` may take more nodes away from a cluster that recoup did not create.
     pub full_failover: bool,
     /// The allowed drivers. Filled from the fields above while plans are prepared.

@@ -10,6 +10,7 @@ use recoup_clusters::{
 };
 use recoup_engine::{profile_of_file, requirements::profile_lacks, runtime};
 use recoup_model::{
+    cluster::accepted_risks::AcceptedRisk,
     faults::{Apply, Step},
     plan::Plan,
     streams::allow_commands,
@@ -68,9 +69,11 @@ impl Options {
             plan.allows_node_loss |= plan.is_named || self.consent.node_loss;
             plan.allows_no_workers |= plan.is_named || self.consent.no_workers;
             plan.allows_api_outage |= plan.is_named || self.consent.api_outage;
+            plan.allows_drain |= plan.is_named || self.consent.drain;
             plan.allows_pods |= plan.is_named || self.existing.pods.is_some();
             plan.allows_full_failover |= self.consent.full_failover;
             plan.accepted_risks.clone_from(&self.accepted_risks);
+            plan.accepted_risks.extend(self.consent.empty_dirs.then(AcceptedRisk::any_empty_dir));
             plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
             app.iter()

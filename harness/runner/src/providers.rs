@@ -38,7 +38,8 @@ impl Existing {
     /// The source of the pods for a run of these plans. Without an option, recoup delivers its binary only if the user
     /// has named an experiment that cannot run without pods.
     pub fn pods_for(&self, plans: &[Plan]) -> Option<PodSource> {
-        let is_needed: bool = plans.iter().any(|plan| plan.is_named && plan.needs_own_pods());
+        let is_needed: bool =
+            plans.iter().any(|plan| plan.is_named && (plan.needs_own_pods() || plan.maintains_node()));
         self.pods.clone().or(is_needed.then_some(PodSource::Delivered))
     }
 }

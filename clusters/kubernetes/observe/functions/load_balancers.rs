@@ -2,13 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::Service;
-use recoup_model::streams::Origin;
-
-use super::{
-    prelude::*,
-    readiness_request::{ReadinessRequest, open_all},
-};
+use super::{prelude::*, readiness_request::ReadinessRequest, user_services::Entry};
 
 pub struct LoadBalancers(BTreeMap<String, ReadinessRequest>);
 
@@ -19,15 +13,10 @@ impl Probe for LoadBalancers {
     }
 
     async fn open(opening: &mut Opening<'_>) -> Result<Self, Unopened> {
-        open_all(opening, "LoadBalancer", Origin::Here, |service, _| addresses(service)).await.map(Self)
+        ReadinessRequest::open_all(opening, Entry::LoadBalancer).await.map(Self)
     }
 
     async fn attempt(&self, tester: &Tester<'_>) -> Result<Observed, Failure> {
         tester.select(&self.0)?.send(tester, None).await
     }
-}
-
-fn addresses(service: &Service) -> Vec<String> {
-    let ingress = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
-    ingress.into_iter().flatten().filter_map(|entry| entry.ip.clone().or(entry.hostname.clone())).collect()
 }

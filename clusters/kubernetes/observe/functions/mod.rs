@@ -10,6 +10,7 @@ mod api;
 mod applications;
 mod certificate_signing;
 mod client_pods;
+mod connections;
 mod controllers;
 mod dns;
 mod extensions;
@@ -34,7 +35,7 @@ mod scheduler;
 mod service_routing;
 mod services;
 mod trial;
-mod unready_pods;
+mod user_services;
 mod volumes;
 mod webhooks;
 mod workloads;
@@ -92,6 +93,8 @@ probes![
     workloads::Workloads,
     services::Services,
     load_balancers::LoadBalancers,
+    connections::NewConnections,
+    connections::KeepAlive,
     rejoin::Rejoin,
 ];
 

@@ -30,6 +30,7 @@ impl KubernetesCluster {
         functions: &[ClusterFunction],
         streams: &[Stream],
         accepted: &[AcceptedRisk],
+        target: Option<&str>,
     ) -> Discovery {
         self.release_function_probes().await.iter().for_each(|left| tracing::error!("{left}"));
         let servers: Arc<AnyServer> = AnyServer::new(&self.api);
@@ -49,6 +50,7 @@ impl KubernetesCluster {
                 servers: &servers,
                 clients: clients.as_ref().ok(),
                 accepted,
+                target,
                 found,
                 feed,
             };

@@ -78,6 +78,8 @@ pub(super) struct Opening<'a> {
     /// Set if requests come from client pods instead of the host network.
     pub clients: Option<&'a ClientPods>,
     pub accepted: &'a [AcceptedRisk],
+    /// The node that the experiment takes away, if it is known.
+    pub target: Option<&'a str>,
     pub found: Discovery,
     /// The first probe that needs the feed opens it for all.
     pub feed: Option<Result<Arc<PodFeed>, Failure>>,

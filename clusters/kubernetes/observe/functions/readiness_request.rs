@@ -4,36 +4,27 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
 };
 
 use k8s_openapi::{
-    api::core::v1::{HTTPGetAction, Service},
+    api::core::v1::{HTTPGetAction, Probe as PodProbe, Service, ServicePort},
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use recoup_model::{
-    cluster::{
-        discovery::Backend,
-        workloads::{Workload, WorkloadClass},
-    },
-    humanize,
-    streams::{Expect, HeaderValue, Http, Origin, Statuses, Tls},
-};
+use recoup_model::streams::{Connection, Expect, HeaderValue, Http, Origin, Statuses, Tls};
 use tokio::{net::TcpStream, time::timeout};
 
-use super::{prelude::*, probe::MAX_OBJECTS};
+use super::{
+    prelude::*,
+    user_services::{Destination, Entry, open_all},
+};
 use crate::kubernetes::{
     client::{
         failure::{from_transport, timed_out},
         http::authority,
     },
-    discovery::{listing::list, pod::Pod, pod_index::PodIndex},
-    objects::states::name,
+    discovery::pod::{Container, Pod},
     observe::declared::{DeclaredStream as _, HttpStream},
 };
-
-/// The number of Services that a message names.
-const NAMED: usize = 3;
 
 /// The request to one address of a Service.
 pub(super) enum ReadinessRequest {
@@ -41,102 +32,22 @@ pub(super) enum ReadinessRequest {
     Tcp(String, u16),
 }
 
-/// Prepares a request for each Service that has `addresses`, and offers it as `KIND NAMESPACE/NAME`.
-pub(super) async fn open_all(
-    opening: &mut Opening<'_>,
-    kind: &'static str,
-    origin: Origin,
-    addresses: fn(&Service, &Workload) -> Vec<String>,
-) -> Result<BTreeMap<String, ReadinessRequest>, Unopened> {
-    let (cluster, listing) = (opening.cluster, Arc::clone(&opening.feed().await?.first));
-    // Without the permission, the function `workloads` still follows the pods.
-    let services: Vec<Service> =
-        list(&cluster.api.lb, "/api/v1/services").await.map_err(|failure| match failure.status {
-            Some(403) => Unopened::Unmeasurable(failure),
-            _ => Unopened::Unread(failure),
-        })?;
-    let index = PodIndex::new(&listing.pods);
-    let mut found: Vec<(Backend, Option<ReadinessRequest>)> = Vec::new();
-    let [mut ambiguous, mut unprobed, mut surplus]: [Vec<String>; 3] = Default::default();
-    for service in &services {
-        let namespace: &str = service.metadata.namespace.as_deref().unwrap_or_default();
-        let pods: Vec<&Pod> = index.behind(service);
-        let Some((workload, state)) =
-            pods.first().and_then(|pod| listing.workloads.get_key_value(&pod.workload_name()))
-        else {
-            continue;
-        };
-        let offering: String = format!("{kind} {namespace}/{}", name(&service.metadata));
-        let host: String = match &addresses(service, state)[..] {
-            [] => continue,
-            [only] => only.clone(),
-            _ => {
-                ambiguous.push(offering);
-                continue;
-            }
-        };
-        // The only pod of a role, such as that of a standby, need not have a successor.
-        let is_one_role: bool = pods.len() == 1 && state.ready().count() > 1;
-        let class: WorkloadClass = match state.class() {
-            _ if is_one_role || cluster.observer.first_seen.is_degraded(workload, state) => {
-                WorkloadClass::Single
-            }
-            _ if pods.len() > 1 => WorkloadClass::MeantToSurvive,
-            WorkloadClass::PerNode => WorkloadClass::Single,
-            class => class,
-        };
-        let request = probed_port(service, pods[0])
-            .and_then(|(port, http)| ReadinessRequest::new(cluster, &host, port, http, origin));
-        found.push((Backend { offering, workload: workload.clone(), class }, request));
-    }
-    if found.is_empty() && ambiguous.is_empty() {
-        return Err(Unopened::Absent(kind));
-    }
-    found.sort_by_key(|(backend, _)| backend.class);
-    let mut requests: BTreeMap<String, ReadinessRequest> = BTreeMap::new();
-    for (backend, request) in found {
-        match request {
-            None => unprobed.push(backend.offering),
-            Some(_) if requests.len() == MAX_OBJECTS => surplus.push(backend.offering),
-            Some(request) => {
-                opening.offer(&backend.offering);
-                requests.insert(backend.offering.clone(), request);
-                opening.found.backends.push(backend);
-            }
-        }
-    }
-    let limit: String = format!("it sends requests to at most {MAX_OBJECTS}");
-    for (mut names, why) in [
-        (ambiguous, "it cannot tell how clients choose one of several addresses"),
-        (unprobed, "no port has an HTTP or TCP readiness probe"),
-        (surplus, &*limit),
-    ] {
-        let more: Option<String> =
-            (names.len() > NAMED).then(|| format!("{} more", names.drain(NAMED..).count()));
-        if !names.is_empty() {
-            opening.skip(
-                &humanize::list(names.into_iter().chain(more)),
-                &observer(format!("{why}, so it only follows the pods")),
-            );
-        }
-    }
-    Ok(requests)
+/// The TCP ports of a Service.
+pub(super) fn tcp_ports(service: &Service) -> impl Iterator<Item = &ServicePort> {
+    let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+    ports.filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"))
 }
 
-/// The first port of a Service that leads to the port of a readiness probe, with the probe's request unless it only connects.
-fn probed_port<'p>(service: &Service, pod: &'p Pod) -> Option<(u16, Option<&'p HTTPGetAction>)> {
-    let mut ports = service
-        .spec
-        .as_ref()?
-        .ports
-        .iter()
-        .flatten()
-        .filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
-    ports.find_map(|port| {
+/// The first port of a Service that leads to the port of a container's `probe`, with the probe's request unless it only
+/// connects.
+pub(super) fn probed_port<'p>(
+    service: &Service,
+    pod: &'p Pod,
+    probe: fn(&Container) -> Option<&PodProbe>,
+) -> Option<(u16, Option<&'p HTTPGetAction>)> {
+    tcp_ports(service).find_map(|port| {
         let target: i32 = pod.port(port.target_port.as_ref().unwrap_or(&IntOrString::Int(port.port)))?;
-        let mut probes =
-            pod.spec.containers.iter().filter_map(|container| container.readiness_probe.as_ref());
-        let probe = probes.find(|probe| {
+        let probe = pod.spec.containers.iter().filter_map(probe).find(|probe| {
             let of_http = probe.http_get.as_ref().map(|get| (&get.host, &get.port));
             let probed = of_http.or(probe.tcp_socket.as_ref().map(|socket| (&socket.host, &socket.port)));
             probed.is_some_and(|(host, port)| host.is_none() && pod.port(port) == Some(target))
@@ -145,13 +56,32 @@ fn probed_port<'p>(service: &Service, pod: &'p Pod) -> Option<(u16, Option<&'p H
     })
 }
 
+pub(super) fn readiness(container: &Container) -> Option<&PodProbe> {
+    container.readiness_probe.as_deref()
+}
+
 impl ReadinessRequest {
-    fn new(
+    /// The request for each Service with this entry, by its offering.
+    pub async fn open_all(
+        opening: &mut Opening<'_>,
+        entry: Entry,
+    ) -> Result<BTreeMap<String, Self>, Unopened> {
+        let cluster: &KubernetesCluster = opening.cluster;
+        let prepare = |to: &Destination<'_>| {
+            let request = probed_port(to.service, to.pod, readiness)
+                .and_then(|(port, http)| Self::new(cluster, to, port, http, Connection::New));
+            request.map(Some).ok_or("no port has an HTTP or TCP readiness probe")
+        };
+        open_all(opening, entry, prepare).await
+    }
+
+    /// `None` if the probe's path or headers are invalid.
+    pub fn new(
         cluster: &KubernetesCluster,
-        host: &str,
+        &Destination { entry, host, .. }: &Destination<'_>,
         port: u16,
         http: Option<&HTTPGetAction>,
-        origin: Origin,
+        connection: Connection,
     ) -> Option<ReadinessRequest> {
         let Some(get) = http else { return Some(ReadinessRequest::Tcp(host.to_owned(), port)) };
         let is_tls: bool = get.scheme.as_deref() == Some("HTTPS");
@@ -167,7 +97,8 @@ impl ReadinessRequest {
             headers: headers
                 .map(|header| (header.name.clone(), HeaderValue::Text(header.value.clone())))
                 .collect(),
-            from: Some(origin),
+            from: Some(if entry == Entry::ClusterIp { Origin::Workers } else { Origin::Here }),
+            connection,
             tls: is_tls.then(|| Tls { insecure: true, ..Tls::default() }),
             expect: Expect { status: Some(Statuses::Any((200..400).collect())), body: None },
             ..Http::default()
@@ -224,7 +155,7 @@ mod tests {
                 json!({"ports": [{"name": "web", "containerPort": 8080}], "readinessProbe": probe});
             let pod: Pod = serde_json::from_value(json!({"spec": {"containers": [container]}})).unwrap();
             assert_eq!(
-                probed_port(&service, &pod).map(|(port, http)| (port, http.is_some())),
+                probed_port(&service, &pod, readiness).map(|(port, http)| (port, http.is_some())),
                 expected,
                 "{probe}"
             );

@@ -8,6 +8,7 @@ use std::{
 
 use recoup_model::cluster::{
     discovery::{ExposedWorkload, FunctionGap, GapState, Placement},
+    drain::Unready,
     workloads::{Owner, Workload, WorkloadClass, Workloads as WorkloadMap},
 };
 use tokio::time::Instant;
@@ -15,9 +16,8 @@ use tokio::time::Instant;
 use super::{
     pod_feed::{self, PodFeed},
     prelude::*,
-    unready_pods::{Diagnosis, diagnose},
 };
-use crate::kubernetes::observe::last_known::LastKnown;
+use crate::kubernetes::{discovery::unready_pods::diagnose, observe::last_known::LastKnown};
 
 /// How often recoup reads why pods are not ready.
 const DIAGNOSIS_PERIOD: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ const DIAGNOSIS_PERIOD: Duration = Duration::from_secs(10);
 const DIAGNOSED: usize = 10;
 
 /// For each workload, when recoup last read why its pods are not ready, and the result.
-type Diagnoses = BTreeMap<String, (Instant, Option<Diagnosis>)>;
+type Diagnoses = BTreeMap<String, (Instant, Option<Unready>)>;
 
 /// How many ready pods each workload had when the run first saw it.
 #[derive(Default)]
@@ -120,7 +120,7 @@ impl Probe for Workloads {
             .collect();
         let diagnoses: Arc<Diagnoses> = self.diagnoses.get();
         for workload in exposed.iter_mut().filter(|workload| workload.missing > 0) {
-            if let Some((_, Some(Diagnosis { why, is_stuck }))) = diagnoses.get(&workload.object) {
+            if let Some((_, Some(Unready { why, is_stuck, .. }))) = diagnoses.get(&workload.object) {
                 (workload.why, workload.is_stuck) = (Some(why.clone()), *is_stuck);
             }
         }
@@ -137,7 +137,9 @@ impl Probe for Workloads {
                     .filter_map(|(object, _)| Some((object.clone(), diagnoses.get(object)?.clone())))
                     .collect();
                 for (object, nodes) in due.into_iter().take(DIAGNOSED) {
-                    let Ok(found) = diagnose(&reader, &all[&object], &nodes).await else { break };
+                    let Ok(found) = reader.ask(|server| diagnose(server, &all[&object], &nodes)).await else {
+                        break;
+                    };
                     known.insert(object, (Instant::now(), found));
                 }
                 Ok(Arc::new(known))

@@ -244,12 +244,17 @@ const PLAN_CLUSTER: &str =
 /// `recoup accept`.
 #[derive(Debug, Args)]
 pub struct Accept {
-    /// The acceptance file, or `managed` or `self-managed` for a built-in one.
+    /// The acceptance file, or `customer`, `managed` or `self-managed` for a built-in one.
     #[arg(value_name = "FILE")]
     pub file: String,
     /// The directory of the bundle. It must be new or empty.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
+    /// Run nothing, and make the bundle from this finished run.
+    ///
+    /// A question whose experiments the run lacks counts as not tested.
+    #[arg(long, value_name = "RUN")]
+    pub from: Option<PathBuf>,
     /// Allow the acceptance file to run its driver executable on this host.
     ///
     /// If the file specifies no driver, the drivers of its suites are allowed instead.
@@ -349,6 +354,11 @@ pub struct Observe {
     /// Do not write to the cluster, and measure only reads.
     #[arg(long)]
     pub read_only: bool,
+    /// Also send requests to the cluster's Services and load balancers, as `recoup run drain` does.
+    ///
+    /// Cluster IPs need --deliver-binary or --workload-image.
+    #[arg(long)]
+    pub workloads: bool,
     /// Also run echo pods from this image during the observation.
     ///
     /// recoup then measures pod startup times, and requests to the pods from every node. Export the image

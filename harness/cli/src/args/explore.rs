@@ -9,7 +9,7 @@ use super::options::{RunOptions, hidden};
 #[command(mut_args(hidden([
     "repeat", "retries", "fail_fast", "keep_failed", "upgrade_to", "driver", "ingress_class", "adopt", "disrupt",
     "kubeconfig", "workload_image", "node_agent", "image_pull_secret", "deliver_binary", "allow_no_workers", "allow_api_outage",
-    "allow_node_loss", "full_failover", "accept_risks", "add_nodes", "allow_host_access", "cluster",
+    "allow_node_loss", "allow_drain", "delete_emptydir_data", "full_failover", "accept_risks", "add_nodes", "allow_host_access", "cluster",
 ])))]
 pub struct Args {
     /// How long to search, including cluster creation.

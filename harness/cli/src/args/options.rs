@@ -181,6 +181,14 @@ pub struct RunOptions {
     /// With --disrupt or --adopt and without this flag, only experiments that you name in `recoup run` do that.
     #[arg(long)]
     pub allow_api_outage: bool,
+    /// Allow experiments to drain the nodes of your cluster.
+    ///
+    /// With --disrupt or --adopt and without this flag, only experiments that you name in `recoup run` do that.
+    #[arg(long)]
+    pub allow_drain: bool,
+    /// Let `drain` also evict pods with an emptyDir, which lose its data.
+    #[arg(long)]
+    pub delete_emptydir_data: bool,
     /// If your cluster has no workers, use its control plane nodes instead.
     ///
     /// Without this flag, only experiments that you name in `recoup run` use the control plane nodes as workers.

@@ -8,10 +8,14 @@ use std::{
 
 use anyhow::{Context, Result};
 use recoup_clusters::{agent::hash, select::ClusterOption};
-use recoup_engine::{EVENTS, reader::read_run};
+use recoup_engine::{
+    EVENTS,
+    reader::{Records, read_run},
+};
 use recoup_judge::conclude;
 use recoup_model::{
     acceptance::{self, AcceptanceFile, Product},
+    faults::Step,
     plan::{Plan, builtin::builtin, from_suite, selects},
     record::event::Event,
     remedy::Remedy,
@@ -25,7 +29,7 @@ use crate::{
     args,
     commands::run::run_plans,
     exit::{CliError, Exit},
-    input::{select::load_files, user_file},
+    input::{records, select::load_files, user_file},
     output::{print, progress, terminal::terminal},
 };
 
@@ -59,31 +63,14 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
             args.file
         ));
     }
-    let repeat = args.options.repeat.or(Some(file.spec.repeats));
-    let mut options = launch::options(&args::RunOptions { repeat, ..args.options.clone() })?;
-    if let Some(driver) = file.spec.driver.as_ref().filter(|_| options.consent.driver.is_none()) {
-        if args.allow_driver {
-            options.consent.driver = Some(folder.unwrap_or_default().join(driver));
-        } else {
-            terminal().say(&format!("the vendor's driver, {driver}, is not used without --allow-driver"));
-        }
-    }
-    options.consent.named_drivers = args.allow_driver && file.spec.driver.is_none();
-    // An acceptance report must never fall back to the simulation implicitly.
-    if options.cluster == ClusterOption::Auto {
-        options.cluster = ClusterOption::Kind;
-    }
-    options.check()?;
-    // Fail early: the experiments may take an hour.
-    fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
-    let (runner, plans) = launch::prepare(&args.options, options, plans)?;
-    let (run, mut original) = run_plans(&runner, &plans, progress::listener(), |run| {
-        run.recorder().record(Event::Selected { selection: selection(&file) });
-    })?;
-    let drivers = runner.options().consent.drivers.allowed();
+    let (run, mut original, drivers) = match &args.from {
+        Some(run) => read_finished(args, run)?,
+        None => run_experiments(args, &file, folder, plans)?,
+    };
     let home = std::env::var("HOME").ok();
-    let redactor =
-        (!args.keep_names).then(|| Redactor::new(args.options.disrupt.as_deref(), &drivers, home.as_deref()));
+    let existing = original.clusters.iter().find(|cluster| cluster.provider.needs_context());
+    let context: Option<&str> = args.options.disrupt.as_deref().or(existing.map(|cluster| &*cluster.cluster));
+    let redactor = (!args.keep_names).then(|| Redactor::new(context, &drivers, home.as_deref()));
     let (from, to): (PathBuf, PathBuf) = (run.join(EVENTS), args.out.join(EVENTS));
     copy_record(&from, &to, redactor, &text, args.keep_logs)
         .with_context(|| format!("{} to {}", from.display(), to.display()))?;
@@ -107,6 +94,55 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         answers_terminal(&original)
     ))?;
     Ok(Exit::of_verdict(results.verdict))
+}
+
+/// The directory of a run, its results, and the paths of its drivers.
+type Source = (PathBuf, RunResult, Vec<String>);
+
+fn run_experiments(
+    args: &args::Accept,
+    file: &AcceptanceFile,
+    folder: Option<PathBuf>,
+    plans: Vec<Plan>,
+) -> Result<Source> {
+    let repeat = args.options.repeat.or(Some(file.spec.repeats));
+    let mut options = launch::options(&args::RunOptions { repeat, ..args.options.clone() })?;
+    if let Some(driver) = file.spec.driver.as_ref().filter(|_| options.consent.driver.is_none()) {
+        if args.allow_driver {
+            options.consent.driver = Some(folder.unwrap_or_default().join(driver));
+        } else {
+            terminal().say(&format!("the vendor's driver, {driver}, is not used without --allow-driver"));
+        }
+    }
+    options.consent.named_drivers = args.allow_driver && file.spec.driver.is_none();
+    // An acceptance report must never fall back to the simulation implicitly.
+    if options.cluster == ClusterOption::Auto {
+        options.cluster = ClusterOption::Kind;
+    }
+    options.check()?;
+    // Fail early: the experiments may take an hour.
+    fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
+    let (runner, plans) = launch::prepare(&args.options, options, plans)?;
+    let (run, original) = run_plans(&runner, &plans, progress::listener(), |run| {
+        run.recorder().record(Event::Selected { selection: selection(file) });
+    })?;
+    Ok((run, original, runner.options().consent.drivers.allowed()))
+}
+
+fn read_finished(args: &args::Accept, run: &Path) -> Result<Source> {
+    let dir: PathBuf = records::find_run(&args.options.runs.dir, run)?;
+    let results: RunResult = records::read(&dir, true)?.judged;
+    let mut drivers: BTreeSet<String> = BTreeSet::new();
+    for record in Records::open(&dir)? {
+        if let Event::ExperimentStarted { plan } = record?.event {
+            drivers.extend(plan.input.steps.into_iter().filter_map(|step| match step {
+                Step::Operation(operation) => operation.driver,
+                _ => None,
+            }));
+        }
+    }
+    fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
+    Ok((dir, results, drivers.into_iter().collect()))
 }
 
 fn selection(file: &AcceptanceFile) -> Selection {
@@ -157,7 +193,8 @@ fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
         if error.is::<SuiteError>() {
             return error;
         }
-        let help = "pass an acceptance file, or the name of a built-in one: managed or self-managed";
+        let help =
+            "pass an acceptance file, or the name of a built-in one: customer, managed or self-managed";
         CliError::new(Exit::Usage, format!("{error:#}"), help).into()
     })?;
     Ok((text, Some(Path::new(name).parent().unwrap_or(Path::new("")).to_owned())))

@@ -44,6 +44,8 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         node_loss: args.allow_node_loss,
         no_workers: args.allow_no_workers,
         api_outage: args.allow_api_outage,
+        drain: args.allow_drain,
+        empty_dirs: args.delete_emptydir_data,
         full_failover: args.full_failover,
         ..Consent::default()
     };

@@ -25,6 +25,8 @@ impl Flags {
             .switch("--allow-node-loss", options.allow_node_loss)
             .switch("--allow-no-workers", options.allow_no_workers)
             .switch("--allow-api-outage", options.allow_api_outage)
+            .switch("--allow-drain", options.allow_drain)
+            .switch("--delete-emptydir-data", options.delete_emptydir_data)
             .switch("--full-failover", options.full_failover)
             .values("--kind-config", &options.kind_config.file)
             .values("--image", &options.creation.image)

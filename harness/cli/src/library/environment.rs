@@ -115,6 +115,8 @@ pub fn options(
         node_loss: switch("RECOUP_ALLOW_NODE_LOSS")? == Some(true),
         no_workers: switch("RECOUP_ALLOW_NO_WORKERS")? == Some(true),
         api_outage: switch("RECOUP_ALLOW_API_OUTAGE")? == Some(true),
+        drain: switch("RECOUP_ALLOW_DRAIN")? == Some(true),
+        empty_dirs: switch("RECOUP_DELETE_EMPTYDIR_DATA")? == Some(true),
         full_failover: switch("RECOUP_FULL_FAILOVER")? == Some(true),
         programs: switch("RECOUP_ALLOW_PROGRAMS")? == Some(true),
         host_access: switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true),

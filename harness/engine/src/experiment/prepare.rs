@@ -20,6 +20,7 @@ use recoup_model::{
         discovery::{Discovery, GapState},
         membership::Membership,
     },
+    faults::Target,
     plan::{Plan, majority},
     probes::Stream,
     record::event::{Activity, Event},
@@ -111,7 +112,12 @@ pub(super) async fn prepare(
     let mut discovery = Discovery::default();
     if let Ok(fixture) = &mut fixture {
         let streams: Vec<Stream> = plan.function_streams(&cluster.fingerprint().nodes, &fixture.unrouted);
-        discovery = cluster.open_functions(&plan.probed_functions(), &streams, &plan.accepted_risks).await;
+        let target: Option<&str> = plan.steps.iter().find_map(|step| match step.on()? {
+            Target::Node(name) => Some(&**name),
+            target => Some(&*context.targeting.chosen(target)?.node),
+        });
+        discovery =
+            cluster.open_functions(&plan.probed_functions(), &streams, &plan.accepted_risks, target).await;
         for gap in &discovery.gaps {
             let finding: String = match gap.state {
                 GapState::Absent => continue,

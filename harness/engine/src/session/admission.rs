@@ -54,7 +54,7 @@ impl Session {
         let rotation: u64 =
             if self.remote.is_some() { self.settings.seed } else { plan.trial.saturating_sub(1).into() };
         let protected = latest.map(|(inventory, voters)| (inventory, voters));
-        Situation { cluster: cluster.fingerprint(), risks, protected, rotation }
+        Situation { cluster: cluster.fingerprint(), risks, protected, inventory: None, rotation }
     }
 
     /// Waits for the cluster to recover, and gives the context the nodes of the schedule. Adds the nodes that the guards
@@ -107,11 +107,17 @@ impl Preview {
             Ok((inventory, cluster.voters().await))
         };
         let mut protected: Option<(&Inventory, &Voters)> = None;
-        if plan.has_node_event() && !capabilities.contains(&Capability::Disposable) {
+        let is_guarded: bool = plan.has_node_event() && !capabilities.contains(&Capability::Disposable);
+        if is_guarded || plan.drains_in_turn().is_some() {
             let (inventory, voters) =
                 self.protected.get_or_init(read).await.as_ref().map_err(Reason::clone)?;
             protected = Some((inventory, voters));
         }
-        Ok(schedule(plan, &Situation { cluster: cluster.fingerprint(), risks, protected, rotation: 0 }))
+        let inventory: Option<&Inventory> = protected.map(|(inventory, _)| inventory);
+        let protected = protected.filter(|_| is_guarded);
+        Ok(schedule(
+            plan,
+            &Situation { cluster: cluster.fingerprint(), risks, protected, inventory, rotation: 0 },
+        ))
     }
 }

@@ -151,6 +151,8 @@ impl Session {
             let may_retry = result.suspect.is_some() || invalid_attempts < self.settings.tries as usize;
             let has_lost_api: bool =
                 self.protections.values().any(|protection| protection.api_lost_in().is_some());
+            // A drained node has no pods for another attempt.
+            let may_retry: bool = may_retry && result.drains.iter().all(|drain| drain.evicted == 0);
             if !may_retry || !result.spoiled() || !healthy || has_lost_api || self.retained_setup.is_some() {
                 return Ok(result);
             }

@@ -6,7 +6,7 @@ use recoup_model::{
     plan::Plan,
     record::event::Event,
     result::{AssertionResult, ExperimentResult, Measure, ReasonKind, Topic, Verdict},
-    schedule::turns,
+    schedule::{Situation, turns},
 };
 
 use super::state::Session;
@@ -19,8 +19,9 @@ impl Session {
     /// # Errors
     /// If there is no usable cluster.
     pub async fn turns(&mut self, plan: &Plan) -> Result<Vec<Plan>, EngineError> {
-        if (plan.for_each().is_none() && !plan.follows_risks()) || !self.skip_reasons(plan).await?.is_empty()
-        {
+        let has_turns: bool =
+            plan.for_each().is_some() || plan.follows_risks() || plan.drains_in_turn().is_some();
+        if !has_turns || !self.skip_reasons(plan).await?.is_empty() {
             return Ok(vec![plan.clone()]);
         }
         let cluster = self.cluster(&plan.profile).await?;
@@ -32,7 +33,13 @@ impl Session {
                 Ok(protection) => protection.map(|protection| protection.latest()),
                 Err(_) => Some(Default::default()),
             };
-        let turns: Vec<Plan> = turns(plan, &self.situation(plan, &*cluster, &risks, latest.as_ref()));
+        // Earlier experiments may have moved pods.
+        let current: Option<Inventory> = match plan.drains_in_turn() {
+            Some(_) => Some(unless_cancelled(&cancel, cluster.inventory()).await??),
+            None => None,
+        };
+        let situation: Situation<'_> = self.situation(plan, &*cluster, &risks, latest.as_ref());
+        let turns: Vec<Plan> = turns(plan, &Situation { inventory: current.as_ref(), ..situation });
         let ids = turns.iter().map(|turn| turn.id.clone()).collect();
         self.recorder.record(Event::TurnsPlanned { id: plan.id.clone(), turns: ids });
         Ok(turns)

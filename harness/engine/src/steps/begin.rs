@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::{
     exercise,
     inject::{AffectedNode, inject},
-    load, power, procedure, requests, services, slow_requests, wait_for,
+    load, maintain_node, power, procedure, requests, services, slow_requests, wait_for,
 };
 use crate::{
     context::{Context, StepContext},
@@ -90,6 +90,9 @@ async fn begin_fault(
         }
     };
     let running = StepContext { context: context.clone(), step: number };
+    if let (Step::MaintainNode(settings), [node]) = (step, &nodes[..]) {
+        return maintain_node::run(&running, plan, settings, node).await.map(|()| Next::Step);
+    }
     let mark = context.changes.undo_log().mark(number);
     let site =
         Site { mark: &mark, hit: &nodes, nodes: &context.cluster.fingerprint().nodes, ..Site::default() };

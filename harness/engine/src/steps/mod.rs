@@ -9,6 +9,7 @@ mod evidence;
 mod exercise;
 mod inject;
 mod load;
+mod maintain_node;
 mod power;
 mod procedure;
 mod requests;

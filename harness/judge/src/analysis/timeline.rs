@@ -7,6 +7,7 @@ use recoup_model::{
     actions::{Action, ApiAction},
     cluster::{
         digest::Listing,
+        drain::DrainLog,
         membership::{Hashes, Membership},
         objects::ObjectRef,
         observation::{ContainerState, Failure, Observed},
@@ -107,6 +108,8 @@ pub(crate) struct StepTrace {
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
     /// The responses to the step's deletion or eviction requests, by the pods in the request.
     pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionResponse>>,
+    /// What a `maintainNode` step has observed.
+    pub(crate) drain: Option<DrainLog>,
     /// The pods whose containers received a signal.
     pub(crate) signalled: Vec<String>,
     /// When a `change` step killed containers, and the name of their pod.
@@ -443,6 +446,7 @@ impl Timeline {
             Event::PodsGone { step, missing, seen } => {
                 self.trace(*step).gone = Some(MilestoneOutcome::At(BoundedTime { low: *missing, at: *seen }));
             }
+            Event::Drained { step, log } => self.trace(*step).drain = Some(log.clone()),
             Event::PodsStayed { step } => self.trace(*step).gone = Some(MilestoneOutcome::Never),
             Event::PodsReplaced { step, missing, seen } => {
                 self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });

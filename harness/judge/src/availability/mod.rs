@@ -21,7 +21,10 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-pub(crate) use self::{applications::losses, workloads::was_followed};
+pub(crate) use self::{
+    applications::losses,
+    workloads::{outages as workload_outages, was_followed},
+};
 use self::{
     course::Course,
     window::{HEARTBEAT_LAG, Window},

@@ -26,8 +26,6 @@ use crate::{
     risk_prediction::forecast_for,
 };
 
-/// The number of workloads that the detail of a result names.
-const NAMED: usize = 3;
 /// A replica has returned once it has been ready for this long. A container that keeps crashing is ready in between.
 const STEADY: Duration = Duration::from_secs(8);
 
@@ -203,7 +201,7 @@ pub(super) fn failed<'t>(timeline: &'t Timeline, window: Window, settings: &Avai
 
 /// The workloads that had no ready pod, or that have `failed`, with the longest outage first. If all nodes were off, all
 /// workloads had an outage, so only those that did not recover count.
-pub(super) fn outages(timeline: &Timeline, failed: &[&String]) -> Vec<WorkloadOutage> {
+pub(crate) fn outages(timeline: &Timeline, failed: &[&String]) -> Vec<WorkloadOutage> {
     let Some(courses) =
         timeline.fault().and_then(|fault| Courses::between(timeline, fault.low, timeline.ended()))
     else {
@@ -256,7 +254,7 @@ pub(super) fn judge(
         _ => worst.collect(),
     };
     let failure: Failure = Failure::all(named.iter().map(|course| course.failure(window, settings)));
-    let mut names: Vec<String> = named
+    let names: Vec<String> = named
         .iter()
         .map(|course| match course.why.filter(|_| is_after_undo) {
             Some(why) => format!("{} ({why})", course.state.object),
@@ -264,9 +262,7 @@ pub(super) fn judge(
             None => format!("{} ({})", course.state.object, course.placement()),
         })
         .collect();
-    let more: Option<String> =
-        (names.len() > NAMED).then(|| format!("{} more", names.drain(NAMED..).count()));
-    let detail: String = match humanize::list(names.into_iter().chain(more)) {
+    let detail: String = match humanize::some(names) {
         names if names.is_empty() && is_after_undo => "every workload has its replicas".to_owned(),
         names if names.is_empty() => "every workload kept a ready pod".to_owned(),
         names if is_after_undo => format!("replicas did not return within {}: {names}", settings.within),

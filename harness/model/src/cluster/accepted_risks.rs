@@ -22,6 +22,15 @@ pub struct AcceptedRisk {
 }
 
 impl AcceptedRisk {
+    /// The entry for which `--delete-emptydir-data` stands.
+    pub fn any_empty_dir() -> AcceptedRisk {
+        AcceptedRisk {
+            rule: EMPTY_DIR.to_owned(),
+            object: "*".to_owned(),
+            reason: "--delete-emptydir-data".to_owned(),
+        }
+    }
+
     /// Whether the entry accepts this risk.
     pub fn matches(&self, risk: &Risk) -> bool {
         self.rule == risk.rule && matches_object(&self.object, &risk.object)
@@ -34,14 +43,22 @@ pub const ONLY_POD_WITH_VOLUME: &str = "only-pod-with-volume";
 pub const DISRUPTION_BUDGET: &str = "disruption-budget";
 /// The rule for creating volumes, which may cost money.
 pub const PROBE_VOLUMES: &str = "probe-volumes";
+/// The rule for evicting a pod with an `emptyDir`, whose data is lost.
+pub const EMPTY_DIR: &str = "empty-dir";
+/// The rule for evicting a pod that nothing may recreate.
+pub const UNMANAGED_POD: &str = "unmanaged-pod";
 /// The rules for the risks of recoup's own actions. No inspection reports them: without an entry, recoup does not act.
-const RULES_OF_ACTIONS: [&str; 3] = [ONLY_POD_WITH_VOLUME, DISRUPTION_BUDGET, PROBE_VOLUMES];
+const RULES_OF_ACTIONS: [&str; 5] =
+    [ONLY_POD_WITH_VOLUME, DISRUPTION_BUDGET, PROBE_VOLUMES, EMPTY_DIR, UNMANAGED_POD];
+
+/// Whether the `entries` accept a risk.
+pub fn is_accepted(entries: &[AcceptedRisk], rule: &str, object: &str) -> bool {
+    entries.iter().any(|entry| entry.rule == rule && matches_object(&entry.object, object))
+}
 
 /// Unless the `entries` accept a risk, tells the user which entry would.
 pub fn missing_entry(entries: &[AcceptedRisk], rule: &str, object: &str) -> Option<String> {
-    let is_accepted: bool =
-        entries.iter().any(|entry| entry.rule == rule && matches_object(&entry.object, object));
-    (!is_accepted).then(|| format!("to accept that, add `{{rule: {rule}, object: {object:?}, reason: WHY}}` to a file for --accept-risks"))
+    (!is_accepted(entries, rule, object)).then(|| format!("to accept that, add `{{rule: {rule}, object: {object:?}, reason: WHY}}` to a file for --accept-risks"))
 }
 
 /// Marks the risks that an entry accepts. Returns a description of each entry that matches no risk.

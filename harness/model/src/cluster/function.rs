@@ -174,6 +174,19 @@ functions! {
         group: Group::User, scope: Scope::Objects, attempts: request(500, 2000),
         needs: Needs::Nothing, component: None, severity_rank: 1,
     }
+    /// The Services and load balancers of those workloads accept ten new connections per second. Any response counts,
+    /// because a server that shuts down may fail its readiness probe on purpose.
+    NewConnections {
+        key: "new-connections", name: "a new connection", heading: ["new", "connections"],
+        group: Group::User, scope: Scope::Objects, attempts: request(100, 2000),
+        needs: Needs::Nothing, component: None, severity_rank: 1,
+    }
+    /// Those Services and load balancers respond to five HTTP requests per second on keep-alive connections.
+    KeepAlive {
+        key: "keep-alive", name: "a keep-alive connection", heading: ["", "keep-alive"],
+        group: Group::User, scope: Scope::Objects, attempts: request(200, 2000),
+        needs: Needs::Nothing, component: None, severity_rank: 1,
+    }
     /// Each target node has rejoined: the node, its pods in `kube-system`, its API server and its etcd
     /// member work, and the Service `kubernetes` uses its API server. Only for `recovers`.
     Rejoin {

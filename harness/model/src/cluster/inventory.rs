@@ -10,6 +10,8 @@ use crate::humanize::count;
 pub struct Inventory {
     /// Whether each node is Ready, by name. This includes the nodes that experiments skip.
     pub nodes: BTreeMap<String, bool>,
+    /// The nodes that are cordoned.
+    pub cordoned: BTreeSet<String>,
     /// The nodes or controllers on which this process runs.
     pub own_hosts: BTreeSet<String>,
     /// The workloads.

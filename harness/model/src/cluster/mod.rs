@@ -8,6 +8,7 @@ pub mod configuration;
 mod data_hash;
 pub mod digest;
 pub mod discovery;
+pub mod drain;
 mod fields;
 pub mod forecast;
 pub mod function;

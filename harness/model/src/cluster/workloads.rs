@@ -28,6 +28,8 @@ pub struct Workload {
     pub unscheduled: Vec<String>,
     /// Whether a PodDisruptionBudget for this workload alone demands a ready pod.
     pub is_protected: bool,
+    /// Whether a pod has an `emptyDir` or a generic ephemeral volume, which is deleted with the pod.
+    pub has_empty_dir: bool,
     /// The names of the PVCs that the pods use.
     pub pvcs: BTreeSet<String>,
 }

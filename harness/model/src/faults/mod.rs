@@ -40,6 +40,7 @@ mod kill_container;
 mod kill_pods;
 mod limit;
 mod load;
+mod maintain_node;
 mod manifests;
 mod node_event;
 mod operation;
@@ -98,6 +99,7 @@ pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
+pub use maintain_node::MaintainNode;
 #[doc(hidden)]
 pub use manifests::check_manifest;
 pub(crate) use manifests::header;
@@ -238,6 +240,8 @@ steps! {
     cordon: Cordon(Cordon),
     /// Cordons a node and evicts its pods.
     drain: Drain(Drain),
+    /// Drains a node, measures what that does to the workloads, and uncordons the node.
+    maintainNode: MaintainNode(MaintainNode),
     /// Adds slow pods to a Deployment's Service.
     clone: Clone(CloneStep),
     /// Runs a vendor-specific operation through the vendor's driver.

@@ -14,6 +14,7 @@ pub mod from_suite;
 mod images;
 mod layout;
 pub mod load_schedule;
+mod maintenance;
 pub mod majority;
 mod milestones;
 mod node_loss;
@@ -121,6 +122,9 @@ pub struct Plan {
     /// Whether the user has allowed this experiment to take nodes of an existing cluster away.
     #[serde(skip)]
     pub allows_node_loss: bool,
+    /// Whether the user has allowed this experiment to evict any pod of an existing cluster.
+    #[serde(skip)]
+    pub allows_drain: bool,
     /// Whether the user has allowed this experiment to take further workers away, or several nodes at once.
     #[serde(skip)]
     pub allows_full_failover: bool,

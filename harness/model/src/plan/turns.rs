@@ -78,7 +78,8 @@ impl Plan {
 
     /// The turn of this plan that has the ID `id`, for example `failover/control-plane/2`.
     pub fn turn_with_id(&self, id: &str) -> Option<Plan> {
-        self.turn(id.strip_prefix(&self.id)?.strip_prefix('/')?.parse().ok()?).filter(|turn| turn.id == id)
+        let suffix: &str = id.strip_prefix(&self.id)?.strip_prefix('/')?;
+        self.drain_turn_of(suffix).or_else(|| self.turn(suffix.parse().ok()?)).filter(|turn| turn.id == id)
     }
 }
 

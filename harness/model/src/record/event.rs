@@ -16,6 +16,7 @@ use crate::{
         application::ApplicationState,
         configuration::Configuration,
         digest::Listing,
+        drain::DrainLog,
         membership::{Hashes, Membership},
         objects::ObjectRef,
         observation::{ContainerState, Endpoint, Failure, Observed},
@@ -197,6 +198,8 @@ pub enum Event {
     PodsGone { step: u32, missing: Offset, seen: Offset },
     /// The pods that a step evicted or deleted had not terminated when recoup stopped waiting.
     PodsStayed { step: u32 },
+    /// A `maintainNode` step has drained its node, or has given up.
+    Drained { step: u32, log: DrainLog },
     /// An entry of the history of objects.
     History { entry: Box<HistoryEntry> },
     /// The state of the user's application has changed, or can be read again.

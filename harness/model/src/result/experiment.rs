@@ -139,6 +139,9 @@ pub struct ExperimentResult {
     /// The health of the user's application, if the experiment has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationResult>,
+    /// The results of the `maintainNode` steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<super::drain::DrainResult>,
     /// Logs and events, collected if the experiment ran on a real cluster and did not pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnostics: Option<Diagnostics>,

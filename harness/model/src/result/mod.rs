@@ -7,6 +7,7 @@ mod conditions;
 pub mod coverage;
 mod debrief;
 mod diagnostics;
+pub mod drain;
 mod experiment;
 mod exploration;
 mod host;

@@ -49,7 +49,7 @@ pub enum ReasonKind {
     Milestone,
     /// The comparison of a milestone, or of the cluster, with a baseline file.
     Baseline,
-    /// The evictions of a `drain`.
+    /// The evictions of a `drain`, or a finding of `maintainNode`.
     Drain,
     /// The expected results of an `exercise` step's actions.
     Exercise,

@@ -17,6 +17,8 @@ pub fn missing_consent(plan: &Plan, cluster: &Fingerprint) -> Option<String> {
         requirements(plan).workers > 0 && cluster.with_role(NodeRole::Worker).next().is_none();
     let (harm, flag): (&str, &str) = if takes_node && !plan.allows_node_loss && is_real {
         ("the experiment takes a node away;", "allow-node-loss")
+    } else if plan.maintains_node() && !plan.allows_drain && is_real {
+        ("the experiment evicts the pods of all namespaces from nodes;", "allow-drain")
     } else if shares_nodes && !plan.allows_no_workers && !(takes_node && plan.allows_node_loss) {
         (
             "the cluster has no workers; to use its control plane nodes instead, name the experiment or",

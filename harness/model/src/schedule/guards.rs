@@ -21,6 +21,11 @@ pub enum Rejection {
     /// Other nodes are down already.
     #[error("recoup takes no node away while another one is not ready: repair {}, or delete the Node object", list(.0))]
     NodesDown(Vec<String>),
+    /// The schedule has found no node to drain.
+    #[error(
+        "no schedulable node has a pod that recoup may evict; pods with an emptyDir need --delete-emptydir-data"
+    )]
+    NothingToDrain,
     /// This process runs on the node.
     #[error(
         "recoup runs on {0}, so nothing could bring that node back: to test it, run recoup on a host outside of the \

@@ -5,6 +5,7 @@
 //! nothing from its ID.
 
 mod consent;
+mod drains;
 mod guards;
 mod slot;
 #[cfg(test)]
@@ -39,6 +40,8 @@ pub struct Situation<'a> {
     pub risks: &'a [Risk],
     /// What the guards protect. `None` if recoup created the cluster.
     pub protected: Option<(&'a Inventory, &'a Voters)>,
+    /// The current workloads. Only a plan that [drains nodes in turn](Plan::drains_in_turn) needs them.
+    pub inventory: Option<&'a Inventory>,
     /// Selects one of several equally suitable nodes.
     pub rotation: u64,
 }
@@ -63,6 +66,10 @@ pub fn schedule(plan: &Plan, situation: &Situation<'_>) -> Vec<Slot> {
 
 /// The plans of the slots of a [`schedule`].
 pub fn turns(plan: &Plan, situation: &Situation<'_>) -> Vec<Plan> {
+    if let Some((limit, inventory)) = plan.drains_in_turn().zip(situation.inventory) {
+        let all: Vec<Plan> = drains::turns(plan, limit, situation.cluster, inventory);
+        return if all.is_empty() { vec![plan.clone()] } else { all };
+    }
     if let Some(role) = plan.for_each() {
         return (1..=situation.cluster.hosts_with_role(role).count())
             .filter_map(|number| plan.turn(number))

@@ -53,6 +53,7 @@ impl Slot {
                 format!("node {number} of {}", situation.cluster.hosts_with_role(turns.role).count());
             slot.chosen.push(ChosenNode { target: turns.target(), node: node.name.clone(), why });
         }
+        slot.rejections.extend(plan.drains_in_turn().map(|_| Rejection::NothingToDrain));
         let mut away: Vec<String> = Vec::new();
         for step in plan.steps.iter().filter(|step| step.node_event().is_some()) {
             let nodes: Vec<String> = slot.choose(step, situation, guards.as_ref(), &away);

@@ -74,7 +74,16 @@ impl World {
 
     fn rotated(&self, plan: &Plan, rotation: u64) -> Vec<Slot> {
         let protected = Some((&self.inventory, &self.voters));
-        schedule(plan, &Situation { cluster: &self.cluster, risks: &self.risks, protected, rotation })
+        schedule(
+            plan,
+            &Situation {
+                cluster: &self.cluster,
+                risks: &self.risks,
+                protected,
+                inventory: Some(&self.inventory),
+                rotation,
+            },
+        )
     }
 
     /// The nodes of each slot, or the reasons against it.
@@ -183,7 +192,13 @@ fn further_workers_are_those_with_risks_up_to_the_limit_and_need_consent() {
     ];
     let worker = plan("failover/worker");
     assert_eq!(world.outline(&worker), ["w5"]);
-    let own = Situation { cluster: &world.cluster, risks: &world.risks, protected: None, rotation: 0 };
+    let own = Situation {
+        cluster: &world.cluster,
+        risks: &world.risks,
+        protected: None,
+        inventory: None,
+        rotation: 0,
+    };
     assert_eq!(turns(&worker, &own).len(), 3);
     assert_eq!(world.outline(&Plan { allows_full_failover: true, ..worker }), ["w5", "w2", "w4"]);
 }
@@ -245,6 +260,36 @@ fn a_renamed_copy_of_a_failover_suite_has_the_same_consent_guards_and_budgets() 
             assert_eq!(decide(&original), decide(&copy), "{name}");
         }
     }
+}
+
+#[test]
+fn a_drain_takes_each_node_with_a_pod_to_evict_or_else_few_that_run_every_workload() {
+    let mut world = World::new(3, 4);
+    let drain = plan("drain/nodes");
+    assert_eq!(world.schedule(&drain)[0].rejections, [Rejection::NothingToDrain]);
+    for (name, nodes) in [("a", &["w1", "w2"][..]), ("b", &["w2", "w3"]), ("c", &["cp2"]), ("d", &["w4"])] {
+        world.add_database(name, nodes);
+    }
+    world.inventory.cordoned.insert("w4".into());
+    let chosen = |limit: u32| {
+        let steps = vec![serde_json::from_value(json!({"maintainNode": {"maxNodes": limit}})).unwrap()];
+        let plan = Plan { steps, ..drain.clone() };
+        let slots = world.schedule(&plan);
+        assert!(slots.iter().all(|slot| plan.turn_with_id(&slot.plan.id).unwrap().steps == slot.plan.steps));
+        let untested =
+            slots[0].plan.untested[0].split(", because").next().unwrap().replace("StatefulSet ", "");
+        format!("{}; {untested}", Vec::from_iter(slots.iter().map(|slot| &*slot.chosen[0].node)).join(" "))
+    };
+    assert_eq!([10, 3, 1].map(chosen), ["w1 w2 w3 cp2; shop/d", "w2 cp2; shop/d", "w2; shop/c and shop/d"]);
+}
+
+#[test]
+fn the_consent_to_lose_a_node_is_none_to_drain_one() {
+    let missing = |plan: Plan| missing_consent(&plan, &World::new(3, 2).cluster);
+    assert!(
+        missing(Plan { allows_node_loss: true, ..plan("drain/nodes") }).unwrap().contains("--allow-drain")
+    );
+    assert_eq!(missing(Plan { allows_drain: true, ..plan("drain/nodes") }), None);
 }
 
 fn worlds() -> impl Strategy<Value = World> {

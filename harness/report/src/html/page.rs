@@ -144,6 +144,7 @@ fn head(run: &RunResult, names: &Names) -> Markup {
             (crate::untested::html(run))
         }
         (crate::availability::html(run))
+        (crate::drain::html(run))
         @if total > 1 || has_app { (matrix(run, names)) }
         (crate::inspection::html(run))
         @if total > 1 { (about(run)) }

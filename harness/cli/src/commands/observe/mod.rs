@@ -39,8 +39,9 @@ use crate::{
 pub(super) const ID: &str = "observe";
 /// The streams that a budget without a stream name always covers: API requests to the kubeconfig's address.
 const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
-/// The optional streams that such a budget also covers, if `--url` or `--workload-image` enables them.
-const ON_REQUEST: [&str; 2] = ["url/*", "workload/service/*"];
+/// The optional streams that such a budget also covers, if `--url`, `--workload-image` or `--workloads` enables them.
+const ON_REQUEST: [&str; 4] =
+    ["url/*", "workload/service/*", "health/new-connections/*", "health/keep-alive/*"];
 
 /// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
 pub fn observe(args: &args::Observe) -> Result<Exit> {
@@ -100,6 +101,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         checks_state: !args.no_state,
         read_only: args.read_only,
         urls: args.url.clone(),
+        probes_workloads: args.workloads,
         declared,
         pods: recoup_clusters::existing::PodSource::of(
             args.workload_image.clone(),
@@ -128,7 +130,9 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         "No outage exceeds its budget, and no object violates a rule.".clone_into(&mut plan.hypothesis);
     }
     // Skip this check after an interruption, which may leave the list of streams incomplete.
-    let unmeasured = unmeasured_url(&plan, &args.url).or_else(|| unmatched_budget(&plan));
+    let unmeasured = unmeasured_url(&plan, &args.url)
+        .or_else(|| unmeasured_workloads(&plan).filter(|_| args.workloads))
+        .or_else(|| unmatched_budget(&plan));
     if let Some(error) = unmeasured.filter(|_| !interrupted.is_cancelled()) {
         clean_up(&found, &signals).await;
         return Err(error.into());
@@ -180,6 +184,14 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     print(&format!("{headline}\n{text}\n{measurements}"))?;
     // An exceeded budget takes precedence over every other exit code.
     Ok(incomplete_exit.filter(|_| run.verdict != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict)))
+}
+
+/// The error if `--workloads` has found nothing to measure.
+fn unmeasured_workloads(plan: &ResolvedPlan) -> Option<CliError> {
+    let help: &str = "the NOT TESTABLE lines say why; for cluster IPs, add --deliver-binary";
+    (!plan.streams.iter().any(|stream| matches!(stream.observation, Observation::Offering { .. }))).then(
+        || CliError::new(Exit::Inconclusive, "--workloads found no Service that recoup can measure", help),
+    )
 }
 
 /// Removes the objects that recoup created, and reports any that remain.

@@ -164,16 +164,19 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
 }
 
 /// Whether the arguments ask for this experiment in particular: by its name, or by its suite file. A directory or an
-/// area such as `node` does not count, unless all of its experiments test the loss and return of nodes, as in `failover`.
+/// area such as `node` does not count, unless all of its experiments test the loss and return of nodes, as in `failover`,
+/// or drain nodes.
 fn is_named(arguments: &[String], Plan { id, .. }: &Plan, all: &[Plan]) -> bool {
     let prefixes: Vec<&str> =
         arguments.iter().filter(|name| selects(name, id)).map(|name| name.trim_end_matches('/')).collect();
     if prefixes.is_empty() {
         return !arguments.is_empty() && !arguments.iter().any(|path| PathBuf::from(path).is_dir());
     }
-    let tests_failover =
-        |area: &str| all.iter().all(|plan| !selects(area, &plan.id) || !plan.failover_steps().is_empty());
-    prefixes.iter().any(|name| name.contains('/') || tests_failover(name))
+    let is_about_nodes = |area: &str| {
+        let mut selected = all.iter().filter(|plan| selects(area, &plan.id));
+        selected.all(|plan| !plan.failover_steps().is_empty() || plan.maintains_node())
+    };
+    prefixes.iter().any(|name| name.contains('/') || is_about_nodes(name))
 }
 
 /// Runs experiments and shows their results. Returns the run directory and the results. `on_start` is

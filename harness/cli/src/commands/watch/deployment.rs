@@ -110,6 +110,8 @@ fn arguments(args: &Args) -> Vec<String> {
         ("--allow-node-loss", options.allow_node_loss),
         ("--allow-no-workers", options.allow_no_workers),
         ("--allow-api-outage", options.allow_api_outage),
+        ("--allow-drain", options.allow_drain),
+        ("--delete-emptydir-data", options.delete_emptydir_data),
         ("--full-failover", options.full_failover),
         ("--allow-programs", options.allow_programs),
     ];

@@ -5,15 +5,16 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
 use recoup_model::{
     cluster::{
+        drain::Unready,
         observation::Failure,
         workloads::{Replica, Workload},
     },
     humanize,
 };
-use serde::Deserialize;
 
 use crate::kubernetes::{
-    client::api::REQUEST_TIMEOUT, objects::states::unschedulable, observe::addresses::Reader,
+    client::api::{REQUEST_TIMEOUT, Server},
+    objects::states::unschedulable,
     workload::names::pods_in,
 };
 
@@ -27,41 +28,25 @@ const BEFORE_START: [&str; 5] =
 /// The number of restarts after which a container does not just wait for its dependencies. A reboot is one of them.
 const RESTARTS: i32 = 3;
 
-/// Why a pod is not ready.
-#[derive(Clone)]
-pub(super) struct Diagnosis {
-    pub why: String,
-    /// Whether a faster host would make no difference.
-    pub is_stuck: bool,
+/// A reason that a slow host can have.
+fn slow(why: String) -> Unready {
+    Unready { why, is_unschedulable: false, is_stuck: false }
 }
 
-impl Diagnosis {
-    fn slow(why: String) -> Diagnosis {
-        Diagnosis { why, is_stuck: false }
-    }
-
-    /// A failure of the kubelet to start a container.
-    fn of_start(reason: &str, message: &str) -> Diagnosis {
-        let is_timeout: bool = ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words));
-        // The network plugin of a booting node may not be running yet.
-        Diagnosis {
-            why: format!("does not start: {reason}: {message}"),
-            is_stuck: !is_timeout && reason != "FailedCreatePodSandBox",
-        }
-    }
-}
-
-#[derive(Deserialize)]
-struct List<T> {
-    items: Vec<T>,
+/// A failure of the kubelet to start a container.
+fn of_start(reason: &str, message: &str) -> Unready {
+    let is_timeout: bool = ["timed out", "deadline exceeded"].iter().any(|words| message.contains(words));
+    // The network plugin of a booting node may not be running yet.
+    let is_stuck: bool = !is_timeout && reason != "FailedCreatePodSandBox";
+    Unready { is_stuck, ..slow(format!("does not start: {reason}: {message}")) }
 }
 
 /// The reason of the first unready pod that has one. Pods come first if their node had a ready pod `before` the fault.
-pub(super) async fn diagnose(
-    reader: &Reader,
+pub async fn diagnose(
+    server: &Server,
     workload: &Workload,
     before: &BTreeSet<String>,
-) -> Result<Option<Diagnosis>, Failure> {
+) -> Result<Option<Unready>, Failure> {
     let namespace: &str = &workload.namespace;
     let mut unready: Vec<&Replica> = workload.pods.iter().filter(|pod| !pod.is_ready).collect();
     unready.sort_by_key(|pod| !before.contains(&pod.node));
@@ -73,12 +58,12 @@ pub(super) async fn diagnose(
             "/api/v1/namespaces/{namespace}/events?fieldSelector=type%3DWarning,involvedObject.name%3D{name}"
         );
         let (pods, events) = tokio::join!(
-            reader.read::<List<Pod>>(&pod_path, REQUEST_TIMEOUT),
-            reader.read::<List<Event>>(&events_path, REQUEST_TIMEOUT)
+            server.list::<Pod>(&pod_path, REQUEST_TIMEOUT),
+            server.list::<Event>(&events_path, REQUEST_TIMEOUT)
         );
-        let events: Vec<Event> = events.map(|events| events.items).unwrap_or_default();
-        if let Some(found) = pods?.items.first().and_then(|pod| explain(pod, &events)) {
-            return Ok(Some(Diagnosis {
+        let events: Vec<Event> = events.unwrap_or_default();
+        if let Some(found) = pods?.first().and_then(|pod| explain(pod, &events)) {
+            return Ok(Some(Unready {
                 why: humanize::cut(format!("Pod {namespace}/{name} {}", found.why), LENGTH),
                 ..found
             }));
@@ -87,13 +72,11 @@ pub(super) async fn diagnose(
     Ok(None)
 }
 
-fn explain(pod: &Pod, events: &[Event]) -> Option<Diagnosis> {
+fn explain(pod: &Pod, events: &[Event]) -> Option<Unready> {
     if let Some(why) = unschedulable(pod) {
         // The first sentence counts the nodes by their reasons. The others are about preemption.
-        return Some(Diagnosis::slow(format!(
-            "cannot be scheduled: {}",
-            why.split(". ").next().unwrap_or(why)
-        )));
+        let why: String = format!("cannot be scheduled: {}", why.split(". ").next().unwrap_or(why));
+        return Some(Unready { is_unschedulable: true, ..slow(why) });
     }
     let status = pod.status.as_ref()?;
     let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready");
@@ -110,13 +93,13 @@ fn explain(pod: &Pod, events: &[Event]) -> Option<Diagnosis> {
         .or_else(|| of_events(&recent))
 }
 
-fn of_container(kind: &str, container: &ContainerStatus, events: &[&Event]) -> Option<Diagnosis> {
+fn of_container(kind: &str, container: &ContainerStatus, events: &[&Event]) -> Option<Unready> {
     let (name, state) = (&container.name, container.state.as_ref()?);
     if let Some(waiting) = &state.waiting
         && let Some(reason) = waiting.reason.as_deref()
         && !["ContainerCreating", "PodInitializing", "CrashLoopBackOff"].contains(&reason)
     {
-        return Some(Diagnosis::of_start(reason, waiting.message.as_deref().unwrap_or_default()));
+        return Some(of_start(reason, waiting.message.as_deref().unwrap_or_default()));
     }
     // After a reboot, the last exit has the reason `Unknown`, whatever keeps the container from starting.
     let exit = state.terminated.as_ref().or_else(|| container.last_state.as_ref()?.terminated.as_ref());
@@ -124,7 +107,7 @@ fn of_container(kind: &str, container: &ContainerStatus, events: &[&Event]) -> O
         return state
             .running
             .as_ref()
-            .map(|_| Diagnosis::slow(format!("runs, but its {kind} {name} does not become ready")));
+            .map(|_| slow(format!("runs, but its {kind} {name} does not become ready")));
     };
     let has_failed = |probe: &&str| {
         events.iter().any(|event| {
@@ -132,22 +115,23 @@ fn of_container(kind: &str, container: &ContainerStatus, events: &[&Event]) -> O
         })
     };
     Some(match ["Liveness", "Startup"].into_iter().find(has_failed) {
-        Some(probe) => Diagnosis::slow(format!(
+        Some(probe) => slow(format!(
             "is restarted by its {} probe before its {kind} {name} is ready",
             probe.to_lowercase()
         )),
-        None => Diagnosis {
+        None => Unready {
             why: format!(
                 "restarts repeatedly: its {kind} {name} exits with {} ({}); `kubectl logs --previous` shows why",
                 exit.exit_code,
                 exit.reason.as_deref().unwrap_or("no reason")
             ),
+            is_unschedulable: false,
             is_stuck: container.restart_count >= RESTARTS,
         },
     })
 }
 
-fn of_events(events: &[&Event]) -> Option<Diagnosis> {
+fn of_events(events: &[&Event]) -> Option<Unready> {
     // The kubelet follows each failed pull with a summary, such as `Error: ErrImagePull`.
     let is_specific = |event: &Event| event.message.as_ref().is_some_and(|text| !text.starts_with("Error: "));
     let relevant = events
@@ -155,7 +139,7 @@ fn of_events(events: &[&Event]) -> Option<Diagnosis> {
         .filter(|event| event.reason.as_deref().is_some_and(|reason| BEFORE_START.contains(&reason)));
     let Event { reason, message, .. } =
         relevant.max_by_key(|event| (is_specific(event), &event.last_timestamp))?;
-    Some(Diagnosis::of_start(reason.as_ref()?, message.as_ref()?))
+    Some(of_start(reason.as_ref()?, message.as_ref()?))
 }
 
 #[cfg(test)]
