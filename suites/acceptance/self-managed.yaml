@@ -51,6 +51,9 @@ spec:
     - question: Do running applications keep serving when a node's kubelet, container runtime or pod network fails?
       experiments:
         [kubelet/crash-patterns, kubelet/partition, runtime/containerd-down, runtime/containerd-crash, cni/daemon-down]
+    - question: Can the nodes be drained one at a time, without a dropped request to workloads that have several replicas?
+      level: should
+      experiments: [drain/nodes]
     - question: Does the cluster survive the loss of the tested zone, and of the connection between two zones?
       level: should
       experiments: [node/zone-loss, node/zone-partition]

@@ -134,6 +134,12 @@ impl<'a> View<'a> {
         let neighbours =
             || self.watch.pods().filter(|other| other.namespace() == namespace && other.is_active());
         let status = budget.status.as_ref()?;
+        if let Some(failed) =
+            status.conditions.iter().flatten().find(|condition| condition.reason == "SyncFailed")
+        {
+            let message: String = humanize::cut(failed.message.clone(), LENGTH);
+            return Some((Block::InvalidBudget { budget: title(budget), message }, Some(ROLLOUT)));
+        }
         let [expected, desired] = [status.expected_pods, status.desired_healthy]
             .map(|count| usize::try_from(Option::from(count).unwrap_or(0)).unwrap_or(0));
         let selected: Vec<&Pod> = neighbours().filter(|other| selects(budget, other)).collect();

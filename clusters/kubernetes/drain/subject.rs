@@ -75,6 +75,7 @@ impl<'a> Subject<'a> {
                     class: before.class(),
                     is_add_on: before.is_add_on,
                     ready: before.ready().count(),
+                    is_unmanaged: !before.is_maintained(),
                     has_pre_stop: example.has_pre_stop(),
                     has_readiness_probe: example
                         .spec
@@ -133,6 +134,10 @@ impl<'a> Subject<'a> {
                 _ => {}
             }
         }
+        let is_new = |pod: &Pod| self.pods.iter().all(|old| old.object.metadata.uid != pod.metadata.uid);
+        self.log.has_returned |= current.iter().any(|pod| {
+            pod.is_active() && !pod.completes() && pod.spec.node_name == example.spec.node_name && is_new(pod)
+        });
         for pod in current.iter().filter(|pod| pod.is_ready()) {
             if self.seen_ready.insert(pod.metadata.uid.clone()) {
                 self.log.replaced.push(now);

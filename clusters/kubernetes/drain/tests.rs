@@ -70,8 +70,12 @@ async fn a_hopeless_drain_evicts_nothing() {
         [pod("web", "ReplicaSet", "w1"), pod("web", "ReplicaSet", "w2"), pod("other", "ReplicaSet", "w1")];
     let mut sick = sound.clone();
     sick[1]["status"] = json!({});
+    let mut invalid = budget("a", 0, 0);
+    let time = "2027-01-01T00:00:00Z";
+    invalid["status"]["conditions"] = json!([{"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "no", "lastTransitionTime": time}]);
     let name = |name: &str| format!("PodDisruptionBudget shop/{name}");
     for (pods, budgets, expected) in [
+        (&sound, vec![invalid], Block::InvalidBudget { budget: name("a"), message: "no".into() }),
         (
             &sound,
             vec![budget("a", 2, 2)],

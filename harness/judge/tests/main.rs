@@ -2,6 +2,7 @@
 
 mod contention;
 mod damage;
+mod drains;
 mod judgement;
 mod outages;
 mod real;

@@ -126,7 +126,10 @@ fn every_recovery_has_a_prediction() {
         // No setting determines when an API server reads its certificate again, or how long an incident lasts.
         let is_incident = plan.id.ends_with("/safe")
             || ["apiserver/graceful-restart", "apiserver/load-balancer-outage"].contains(&&*plan.id);
-        if plan.id == "upgrade/control-plane/safe" || plan.id.starts_with("failover/") {
+        if plan.id == "upgrade/control-plane/safe"
+            || plan.id.starts_with("failover/")
+            || plan.maintains_node()
+        {
             assert!(plan.milestones.is_empty() && !plan.assertions.is_empty());
             continue;
         }

@@ -354,7 +354,7 @@ pub struct Observe {
     /// Do not write to the cluster, and measure only reads.
     #[arg(long)]
     pub read_only: bool,
-    /// Also send requests to the cluster's Services and load balancers, as `recoup run drain` does.
+    /// Also send requests to the cluster's Services and load balancers.
     ///
     /// Cluster IPs need --deliver-binary or --workload-image.
     #[arg(long)]

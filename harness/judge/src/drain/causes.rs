@@ -64,7 +64,7 @@ pub(super) fn of_replacement(
             fix,
         );
     }
-    let fix: &str = "Give the other nodes what the pod needs to start";
+    let fix: &str = "Supply what the pod needs to start, on every node that may get it";
     Explanation::new(DrainCause::ReplacementNotReady, format!("a replacement is not ready: {why}"), fix)
         .or_delay(if *is_stuck { Failure::WrongResult } else { Failure::unrecovered(waited) })
 }
@@ -86,6 +86,11 @@ pub(super) fn of_outage(workload: &DrainedWorkload, period: Period) -> Explanati
     let is_alone: bool = workload.ready <= 1;
     let evicted: usize = workload.pods.iter().filter(|pod| pod.evicted.is_some()).count();
     match &workload.unready {
+        _ if workload.is_unmanaged => Explanation::new(
+            DrainCause::Unmanaged,
+            "no controller recreates the pod",
+            "Run it as a Deployment or a StatefulSet",
+        ),
         Some(unready) if is_alone => of_replacement(unready, period),
         _ if is_alone => Explanation::new(
             DrainCause::SinglePod,
@@ -114,7 +119,7 @@ pub(super) fn elsewhere(log: &DrainLog, period: Period) -> Explanation {
     let down = log.workloads.iter().filter(|workload| is_down(workload, period));
     let down: String = humanize::some(down.map(|workload| &workload.object));
     let why: String = match &*down {
-        "" => "the cause is not in its own pods: none was stopping or starting then".to_owned(),
+        "" => "unknown; no pod of the workload was stopping or starting then".to_owned(),
         _ => format!("it probably needs {down}, which had no ready pod then"),
     };
     Explanation::new(DrainCause::Unknown, why, "Check what the workload and its traffic need on this node")
@@ -153,8 +158,10 @@ pub(super) fn of_requests(
             .any(|seen| (first.minus(SEEN_LATE)..=last.plus(SEEN_LATE)).contains(seen))
         && (workload.has_pre_stop || stopping.iter().all(|pod| pod.gone.is_some_and(|gone| gone < last)));
     let is_single: bool = backend.class == WorkloadClass::Single;
-    let is_killed =
-        |pod: &&DrainedPod| pod.was_killed && pod.gone.is_some_and(|gone| gone <= last.plus(SEEN_LATE * 2));
+    let is_killed = |pod: &&DrainedPod| {
+        pod.was_killed
+            && pod.evicted.is_some_and(|evicted| evicted.plus(workload.grace.0) <= last.plus(SEEN_LATE))
+    };
     if is_down(workload, period) || !stopping.is_empty() && workload.ready <= 1 && is_single {
         return of_outage(workload, period);
     }

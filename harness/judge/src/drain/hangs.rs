@@ -35,6 +35,11 @@ pub(super) fn find(workload: &DrainedWorkload, log: &DrainLog) -> Option<Found> 
                 false => "Add a replica, or set maxUnavailable: 1",
             },
         ),
+        Block::InvalidBudget { budget, message } => Explanation::new(
+            DrainCause::InvalidBudget,
+            format!("Kubernetes cannot evaluate {budget}, and so allows no eviction: {message}"),
+            "For pods whose owner has no scale subresource, use an integer in minAvailable",
+        ),
         Block::SeveralBudgets { budgets } => Explanation::new(
             DrainCause::SeveralBudgets,
             format!(

@@ -4,8 +4,6 @@
 mod causes;
 mod hangs;
 mod requests;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeSet;
 
@@ -171,10 +169,18 @@ fn remarks(timeline: &Timeline, workload: &DrainedWorkload) -> impl Iterator<Ite
         remark(verdict(timeline, false), effect, causes::killed(workload))
     });
     let waiting: Option<Found> = unready.as_ref().map(|unready| {
-        let effect: String = format!("{object} lacked a replica until the uncordon");
+        let effect: String = format!("{object} lacked a replica at the end of the drain");
         remark(Verdict::Pass, effect, causes::of_replacement(unready, (Offset::default(), Offset::default())))
     });
-    killed.into_iter().chain(waiting)
+    let returned: Option<Found> = workload.has_returned.then(|| {
+        let why: &str = "it tolerates the taint of a cordoned node, or has a fixed nodeName";
+        let fix: &str =
+            "Replace a toleration for all taints with the ones that the pod needs, and omit nodeName";
+        let effect: String =
+            format!("{object} returned to the cordoned node, where a reboot would interrupt it");
+        remark(verdict(timeline, false), effect, Explanation::new(DrainCause::ToleratesCordon, why, fix))
+    });
+    [killed, waiting, returned].into_iter().flatten()
 }
 
 /// Why the drain proves too little for a pass.

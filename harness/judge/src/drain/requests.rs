@@ -25,6 +25,8 @@ use crate::analysis::{
 
 /// Failed requests that are closer together have the same cause.
 const SAME_PERIOD: Duration = Duration::from_secs(2);
+/// Shorter failures without a cause also occur without a drain.
+const BRIEF: Duration = Duration::from_secs(1);
 /// A drop could hide in a longer time without a measured request.
 const BLIND: Duration = Duration::from_secs(2);
 
@@ -139,7 +141,7 @@ pub(super) fn findings(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'
             let verdict: Verdict = match verdict(timeline, own.backend.class == WorkloadClass::MeantToSurvive)
             {
                 // Nothing ties such failures to the drain.
-                Verdict::Fail if cause == DrainCause::Unknown && (own.is_noisy || failed.len() == 1) => {
+                Verdict::Fail if cause == DrainCause::Unknown && (own.is_noisy || length.0 < BRIEF) => {
                     Verdict::Inconclusive
                 }
                 verdict => verdict,

@@ -47,7 +47,6 @@ fn total(readings: impl Iterator<Item = (Processors, Interval)>) -> (Processors,
 fn needs_spare_cpu(timeline: &Timeline) -> bool {
     timeline.powers_off_node()
         || timeline.plan.needs_spare_cpu()
-        || timeline.plan.maintains_node()
         || timeline.observation().is_some()
         || timeline.plan.assertions.iter().any(|assertion| matches!(assertion, Assertion::Slowdown(_)))
 }

@@ -171,8 +171,12 @@ fn lost_requests_are_measured_and_fail_only_for_a_workload_that_is_meant_to_surv
             move |number, time| (from..to).contains(&time) && number % 2 == 0,
         );
         scenario.plan.streams.push(stream);
-        scenario.plan.discovery.backends =
-            vec![Backend { offering: "LoadBalancer a/b".into(), workload: "web".into(), class }];
+        scenario.plan.discovery.backends = vec![Backend {
+            offering: "LoadBalancer a/b".into(),
+            workload: "web".into(),
+            class,
+            is_local: false,
+        }];
         let [loss] = &covered(&scenario).0.requests[..] else { panic!("{:?}", covered(&scenario)) };
         assert!(
             (50..=55).contains(&loss.percent) && (loss.duration.0.as_secs_f64() - (to - from)).abs() < 2.0,

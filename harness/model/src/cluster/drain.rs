@@ -34,6 +34,9 @@ pub struct DrainedWorkload {
     pub ready: usize,
     /// Set if recoup lacks the consent to evict the pods.
     pub left: Option<LeftInPlace>,
+    /// Whether nothing may recreate the pods.
+    #[serde(default)]
+    pub is_unmanaged: bool,
     /// Whether a container has a `preStop` hook.
     pub has_pre_stop: bool,
     /// Whether a container has a readiness probe.
@@ -46,6 +49,9 @@ pub struct DrainedWorkload {
     pub outages: Vec<(Offset, Option<Offset>)>,
     /// When replacements were seen to become Ready.
     pub replaced: Vec<Offset>,
+    /// Whether a replacement was scheduled on the cordoned node.
+    #[serde(default)]
+    pub has_returned: bool,
     /// Why a replacement was not ready at the end.
     pub unready: Option<Unready>,
 }
@@ -85,6 +91,8 @@ pub struct Unready {
 pub enum Block {
     /// The budget demands all of its `pods`. With `is_operated`, an operator may be in charge of the budget.
     NoDisruption { budget: String, pods: usize, is_operated: bool },
+    /// The disruption controller cannot compute the status of the budget.
+    InvalidBudget { budget: String, message: String },
     /// Several budgets select the pod, which the eviction API rejects.
     SeveralBudgets { budgets: Vec<String> },
     /// The budget waits for a pod that was already unready, or else for a replacement.

@@ -55,6 +55,8 @@ pub struct DrainFinding {
 pub enum DrainCause {
     /// A PodDisruptionBudget allows no disruption.
     NoDisruptionAllowed,
+    /// Kubernetes cannot compute what a PodDisruptionBudget allows.
+    InvalidBudget,
     /// Several PodDisruptionBudgets select one pod.
     SeveralBudgets,
     /// A pod that was unready before the drain uses up the budget.
@@ -79,6 +81,10 @@ pub enum DrainCause {
     AllReplicasOnNode,
     /// The workload has one pod, or the Service selects only one.
     SinglePod,
+    /// No controller recreates the pod.
+    Unmanaged,
+    /// The replacement runs on the cordoned node again.
+    ToleratesCordon,
     /// The evidence fits no known cause.
     Unknown,
 }

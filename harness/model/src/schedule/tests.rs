@@ -327,7 +327,7 @@ proptest! {
         let accepted_risks = accepted.iter().filter(|(is_on, _)| *is_on).map(|(_, rule)| accept(rule, "*")).collect();
         let plan = Plan { allows_full_failover, accepted_risks, ..plan(id) };
         let is_harmless = |lost: &[&String]| {
-            let Inventory { nodes, own_hosts, workloads, budgets } = &world.inventory;
+            let Inventory { nodes, own_hosts, workloads, budgets, .. } = &world.inventory;
             let Voters { working, down, .. } = &world.voters;
             let left = working.iter().filter(|node| !lost.contains(node)).count();
             nodes.values().all(|is_ready| *is_ready)
