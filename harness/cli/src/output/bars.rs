@@ -16,8 +16,24 @@ pub struct Status {
     pub experiment: Option<(usize, usize, String)>,
     /// The phase, and its duration so far.
     pub phase: Option<(String, Duration)>,
+    /// The latest progress message of the phase.
+    pub activity: Option<String>,
     /// The important streams that are failing, and for how long.
     pub outages: Vec<(String, Duration)>,
+}
+
+impl Status {
+    /// What the current experiment is doing, for example `fault 12.0 s | failing: api 3.10 s`.
+    pub fn text(&self) -> String {
+        let seconds = |length: &Duration| humanize::duration(Duration::from_secs(length.as_secs()));
+        let phase: Option<String> =
+            self.phase.as_ref().map(|(phase, length)| format!("{phase} {}", seconds(length)));
+        let outages: String = humanize::some(
+            self.outages.iter().map(|(name, length)| format!("{name} {}", humanize::duration(*length))),
+        );
+        let failing: Option<String> = (!outages.is_empty()).then(|| format!("failing: {outages}"));
+        [phase, self.activity.clone(), failing].into_iter().flatten().collect::<Vec<String>>().join(" | ")
+    }
 }
 
 pub struct Bars {
@@ -55,14 +71,7 @@ impl Bars {
         self.run.set_length(*total as u64);
         self.run.set_position(number.saturating_sub(1) as u64);
         self.run.set_message(printable(id));
-        let mut text = String::new();
-        if let Some((phase, length)) = &status.phase {
-            text += &format!("{phase} {}", humanize::duration(Duration::from_secs(length.as_secs())));
-        }
-        for (name, length) in &status.outages {
-            text += &format!(" | failing: {name} {}", humanize::duration(*length));
-        }
-        self.phase.set_message(printable(&text));
+        self.phase.set_message(printable(&status.text()));
         self.phase.tick();
     }
 }

@@ -33,6 +33,8 @@ pub struct Narrator {
     trials: HashMap<String, u32>,
     plan: Option<Box<ResolvedPlan>>,
     phase: Option<(Phase, Offset)>,
+    /// The latest progress message of the phase.
+    activity: Option<String>,
     now: Offset,
     outages: BTreeMap<String, OutageDetector>,
     /// How many consecutive outages each stream has had, and when the last one began.
@@ -65,6 +67,7 @@ impl Narrator {
         Status {
             experiment: self.plan.as_ref().map(|plan| (self.number, self.total, plan.id.clone())),
             phase: self.phase.map(|(phase, from)| (phase_name(phase), self.now.since(from))),
+            activity: self.activity.clone(),
             outages: out.map(|(name, out)| (name.clone(), self.now.since(out.from))).collect(),
         }
     }
@@ -76,7 +79,8 @@ impl Narrator {
                 experiments.iter().for_each(|id| *self.trials.entry(id.clone()).or_default() += 1);
                 format!("run {run}: {}, seed {seed}, recoup {recoup}", count(self.total, "experiment"))
             }
-            Event::ClusterProgress { message, .. } | Event::Note { message } => message.clone(),
+            Event::ClusterProgress { message, .. } => self.activity.insert(message.clone()).clone(),
+            Event::Note { message } => message.clone(),
             Event::ClusterReady { fingerprint, created, .. } => {
                 let simulated = if fingerprint.provider.simulated() { "simulated " } else { "" };
                 let how = if *created { "new" } else { "existing" };
@@ -104,7 +108,7 @@ impl Narrator {
             Event::Precondition { finding, remedy } => format!("found: {finding}; {remedy}"),
             Event::PhaseStarted { phase } => {
                 let mut lines = if *phase == Phase::Cleanup { self.end_outages() } else { Vec::new() };
-                self.phase = Some((*phase, self.now));
+                (self.phase, self.activity) = (Some((*phase, self.now)), None);
                 let name = phase_name(*phase);
                 match (self.only_observes(), phase) {
                     (false, _) => lines.push(format!("phase: {name}")),

@@ -161,3 +161,25 @@ fn evidence_that_does_not_hold_stands_out() {
         ]
     );
 }
+
+#[test]
+fn a_log_says_what_a_long_wait_is_for() {
+    use crate::output::overview::Overview;
+    use recoup_model::{faults::Step, record::event::Activity};
+
+    let mut plan = plan();
+    plan.input.steps.push(Step::MaintainNode(serde_json::from_str("{}").unwrap()));
+    let mut scenario = Scenario::new();
+    scenario.add(0, Event::PhaseStarted { phase: Phase::Baseline });
+    scenario.add(100, Event::ClusterProgress { message: "rebooting worker".into(), about: Activity::Other });
+    scenario.sample(20_000, 0, None, true);
+    let started = Event::ExperimentStarted { plan: Box::new(plan) };
+    let reminder = |has_bars, silence| {
+        let mut overview = Overview::new(has_bars);
+        overview.select(&started, &scenario.narrator, Vec::new());
+        overview.reminder(&scenario.narrator, Duration::from_secs(silence))
+    };
+    let line = reminder(false, 16).unwrap();
+    assert!(line.contains("| rebooting worker | failing: api/write/lb/reused"), "{line}");
+    assert_eq!((reminder(false, 5), reminder(true, 16)), (None, None));
+}

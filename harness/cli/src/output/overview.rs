@@ -1,14 +1,17 @@
-//! Progress without `--verbose`: which experiment runs, what did not pass, and warnings. The summary at the end has the
+//! Progress without `--verbose`: which experiment runs, its verdict, and warnings. The summary at the end has the
 //! causes.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, time::Duration};
 
 use recoup_model::{
     record::event::{Activity, Event},
     result::{Reason, Verdict},
 };
 
-use crate::output::narrator::Narrator;
+use crate::output::{bars::Status, narrator::Narrator};
+
+/// The longest time without a line during an experiment, unless bars show the progress.
+const SILENCE: Duration = Duration::from_secs(15);
 
 /// Chooses the lines of a run's progress.
 #[derive(Default)]
@@ -32,6 +35,13 @@ impl Overview {
         Overview { has_bars, ..Overview::default() }
     }
 
+    /// The line that stands in for the bars after this time without one.
+    pub fn reminder(&self, narrator: &Narrator, silence: Duration) -> Option<String> {
+        let is_due: bool = silence >= SILENCE && self.running && !self.has_bars && !self.observing;
+        let status: Status = is_due.then(|| narrator.status())?;
+        Some(status.text()).filter(|text| !text.is_empty()).map(|text| format!("... {text}"))
+    }
+
     /// Selects the lines to print for an event. `all` has the narrator's lines for it.
     pub fn select(&mut self, event: &Event, narrator: &Narrator, all: Vec<String>) -> Vec<String> {
         match event {
@@ -51,10 +61,9 @@ impl Overview {
             Event::ExperimentFinished { result } => {
                 self.running = false;
                 self.stopped = result.never_began();
-                let is_implied = result.verdict == Verdict::Pass && !self.has_bars && self.verdict.is_none();
                 let is_said = self.verdict.replace(result.verdict) == Some(result.verdict);
                 let line = format!("{}: {}", narrator.title(&result.id, result.trial), result.verdict);
-                if is_implied || is_said { Vec::new() } else { vec![line] }
+                if is_said { Vec::new() } else { vec![line] }
             }
             Event::ExperimentSkipped { reasons, .. } => {
                 let is_new = !self.stopped && self.said.insert(Reason::join(reasons));

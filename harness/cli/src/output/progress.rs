@@ -16,20 +16,24 @@ use crate::output::{
 /// The shortest time between two updates of the bars.
 const DRAW_PERIOD: Duration = Duration::from_millis(100);
 
-/// Prints the progress that a session records: a line for each experiment, or with `--verbose` for each change of state.
+/// Prints the progress that a session records: the start and the verdict of each experiment, or with `--verbose` for each change of state.
 /// Never blocks on the terminal.
 pub fn listener() -> Listener {
     let overview = (!is_verbose()).then(|| Overview::new(io::stderr().is_terminal()));
-    let state = Mutex::new((Narrator::default(), overview, Instant::now()));
+    let state = Mutex::new((Narrator::default(), overview, Instant::now(), Instant::now()));
     Arc::new(move |record| {
         // Hold the lock while queuing lines, so that the lines of two records stay in order.
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-        let (narrator, overview, drawn) = &mut *state;
+        let (narrator, overview, drawn, said) = &mut *state;
         let mut lines = narrator.describe(record);
         if let Some(overview) = overview {
             lines = overview.select(&record.event, narrator, lines);
+            if lines.is_empty() {
+                lines.extend(overview.reminder(narrator, said.elapsed()));
+            }
         }
         for line in lines {
+            *said = Instant::now();
             let indent = &line[..line.len() - line.trim_start_matches(' ').len()];
             terminal().say(&format!("{:>9}  {indent}{}", record.at.to_string(), join_lines(&line)));
         }

@@ -18,13 +18,14 @@ spec:
 ";
 
 #[test]
-fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
+fn a_passed_experiment_takes_four_lines_and_an_inconclusive_one_six() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("retried.yaml"), RETRIED_SUITE).unwrap();
     let output = |more: &[&str]| {
         let args = ["run", "--cluster", "sim", "--seed", "1", "etcd/leader-loss/kill"];
         let (_, stdout, stderr) = run_recoup(dir.path(), &[&args, more].concat());
-        stderr + &stdout
+        // A slow host adds lines that say what recoup is waiting for.
+        stderr.split_inclusive('\n').filter(|line| !line.contains("  ... ")).collect::<String>() + &stdout
     };
     let one = output(&[]);
     assert_eq!(one.matches("SIMULATED").count(), 2, "{one}");
@@ -34,7 +35,7 @@ fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     assert_eq!(open.matches("To rerun ").count(), 1, "{open}");
     let more =
         |text: &str| text.lines().count() - usize::from(text.contains("To rerun ")) - one.lines().count();
-    assert!(passed.contains("PASS: 3 passed") && more(&passed) <= 2 * 3, "{passed}");
+    assert!(passed.contains("PASS: 3 passed") && more(&passed) <= 2 * 4, "{passed}");
     assert!(
         open.contains("1 inconclusive") && open.matches("\nNext: ").count() == 1 && more(&open) <= 7,
         "{open}"
