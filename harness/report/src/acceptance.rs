@@ -150,7 +150,10 @@ fn explanations(run: &RunResult, one: &Answered) -> Vec<String> {
             wording::summarize(worst)
         ))
     });
-    worst.chain(needs(one)).chain(known_issues(run, one)).collect()
+    // A "yes" says nothing about these, for example about the pods that a drain has left in place.
+    let untested: Vec<&String> = distinct(results(run, one).flat_map(|result| &result.untested));
+    let untested = untested.into_iter().map(|what| format!("Not tested: {what}."));
+    worst.chain(untested).chain(needs(one)).chain(known_issues(run, one)).collect()
 }
 
 /// The first reason for which each experiment of a question was skipped, without duplicates.

@@ -18,6 +18,8 @@ use serde_json::Value;
 const PUBLIC: [&str; 3] = ["kube-system", "kube-public", "kube-node-lease"];
 /// The kinds of cluster-scoped objects whose names contain their owner's domain.
 const DOMAIN_KINDS: [&str; 2] = ["Webhook", "APIService"];
+/// The units of the durations in a record's sentences.
+const UNITS: &str = "ms s min h";
 
 /// Collects the private names of a record. Every line must be [read](NameCollector::read) first.
 pub struct NameCollector {
@@ -60,7 +62,8 @@ impl NameCollector {
             clusters: BTreeSet::new(),
             objects: BTreeMap::new(),
         };
-        SUITES.iter().map(|(_, text)| *text).chain([published]).for_each(|text| collector.add_words(text));
+        let texts = SUITES.iter().map(|(_, text)| *text).chain([published, UNITS]);
+        texts.for_each(|text| collector.add_words(text));
         collector
     }
 
@@ -302,6 +305,13 @@ mod tests {
         let replaced = pseudonyms(&lines).apply(&lines[1]);
         let expected = "mine/stop-zeus/1: Pod namespace-1/object-1-0 of StatefulSet namespace-1/object-1 on worker-1, and Pod kube-system/coredns-1";
         assert_eq!(replaced, json!({"health/worker-1": expected}));
+    }
+
+    #[test]
+    fn a_name_that_is_also_a_unit_is_replaced_only_with_its_namespace() {
+        let line = json!("Deployment acme/min is down for 6 min");
+        let replaced = pseudonyms(std::slice::from_ref(&line)).apply(&line);
+        assert_eq!(replaced, "Deployment namespace-1/object-1 is down for 6 min");
     }
 
     #[test]

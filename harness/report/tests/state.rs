@@ -67,7 +67,11 @@ fn the_version_table_shows_which_version_has_which_issue() {
 fn an_acceptance_leads_with_its_coverage_and_names_what_is_missing() {
     let file = acceptance::load("managed", include_str!("../../../suites/acceptance/managed.yaml")).unwrap();
     let run = fixtures::run(vec![
-        fixtures::bare("provider/steady", "", Verdict::Pass, 0.0, 1.0),
+        {
+            let mut built = fixtures::bare("provider/steady", "", Verdict::Pass, 0.0, 1.0);
+            built.untested.push("a database".into());
+            built
+        },
         {
             let mut built = fixtures::bare("provider/pods/a", "", Verdict::Skipped, 0.0, 0.0);
             fixtures::explain(&mut built, vec!["it needs a driver".into()]);
@@ -82,6 +86,7 @@ fn an_acceptance_leads_with_its_coverage_and_names_what_is_missing() {
     for line in [terminal.lines().last(), page.lines().nth(2)] {
         assert!(line.unwrap().starts_with("Only 1 of 7 required questions could be tested."), "{line:?}");
     }
+    assert!(page.contains("Not tested: a database"), "{page}");
     for text in [terminal, page] {
         assert!(text.contains("needs a driver") && text.contains("Known issues: k"), "{text}");
     }
