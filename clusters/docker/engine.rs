@@ -15,7 +15,10 @@ use bollard::{
     errors::Error,
     exec::{CreateExecOptions, StartExecResults},
     models::SystemInfo,
-    query_parameters::{DownloadFromContainerOptionsBuilder, InspectContainerOptions, InspectImageOptions},
+    query_parameters::{
+        DownloadFromContainerOptionsBuilder, InspectContainerOptions, InspectImageOptions,
+        StopContainerOptionsBuilder,
+    },
 };
 use futures::{Stream, StreamExt, TryStreamExt};
 use recoup_model::action::NodeAction;
@@ -297,13 +300,18 @@ impl Docker {
         Ok(ContainerRun { running: state.running.unwrap_or(false), paused: state.paused.unwrap_or(false) })
     }
 
-    /// Pauses, unpauses, kills or starts a container; false if it was in that state already, or for another action.
+    /// Pauses, unpauses, kills, stops or starts a container; false if it was in that state already, or for another action.
     pub async fn change_state(&self, container: &str, action: &NodeAction) -> Result<bool, ClusterError> {
         let ContainerRun { running, paused } = self.state(container).await?;
         let (verb, done) = match action {
             NodeAction::Pause if !paused => ("pause", self.engine.pause_container(container).await),
             NodeAction::Unpause if paused => ("unpause", self.engine.unpause_container(container).await),
             NodeAction::StopNode if running => ("kill", self.engine.kill_container(container, None).await),
+            NodeAction::ShutDownNode if running => {
+                // The stop signal of a kind node makes systemd shut down. Docker kills it after this many seconds.
+                let options = StopContainerOptionsBuilder::default().t(100).build();
+                ("stop", self.engine.stop_container(container, Some(options)).await.map(drop))
+            }
             NodeAction::StartNode if !running => {
                 ("start", self.engine.start_container(container, None).await.map(drop))
             }

@@ -39,6 +39,8 @@ use crate::{
 
 /// The name of the operation that powers a node off.
 pub const POWER_OFF: &str = "power-off-node";
+/// The name of the operation that shuts a node down cleanly. [`POWER_OFF`] provides its evidence and its undo.
+pub const SHUT_DOWN: &str = "shut-down-node";
 /// Time limit of `describe` and `evidence`.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// How many of the driver's last output lines are shown after a failure.
@@ -193,7 +195,9 @@ impl Drivers {
         let line = command_line(&[[driver].as_slice(), arguments].concat());
         match arguments {
             // After a SIGKILL of recoup, the driver must not cut the power that the reaper has just restored.
-            ["inject", POWER_OFF, _] => subprocess::run_tethered(command, &line, limit, None).await,
+            ["inject", POWER_OFF | SHUT_DOWN, _] => {
+                subprocess::run_tethered(command, &line, limit, None).await
+            }
             _ => subprocess::run(command, &line, limit, &mut |_| ()).await,
         }
     }

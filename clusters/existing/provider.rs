@@ -252,6 +252,7 @@ impl Provider for ExistingProvider {
         if let Some(power) = &cluster.power {
             power.check_mapping(&cluster.fingerprint.nodes, &cluster.skipped_nodes, progress).await?;
             cluster.capabilities.push(Capability::StopNode);
+            cluster.capabilities.extend(power.can_shut_down().await?.then_some(Capability::ShutDownNode));
         }
         cluster.objects = objects.patching_as(requested.field_manager).into();
         check_alarms(&cluster.members).await?;

@@ -51,6 +51,7 @@ impl KindNodes {
         // Docker can always restart a node that it has killed; the other capabilities need nothing from a node.
         common.extend([
             Capability::StopNode,
+            Capability::ShutDownNode,
             Capability::EtcdQuota,
             Capability::RequestLimit,
             Capability::RequestLoad,
@@ -198,6 +199,7 @@ impl Nodes for KindNodes {
             NodeAction::Pause
             | NodeAction::Unpause
             | NodeAction::StopNode
+            | NodeAction::ShutDownNode
             | NodeAction::StartNode
             | NodeAction::InspectNode => {
                 let changed = match action {

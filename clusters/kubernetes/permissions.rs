@@ -420,7 +420,10 @@ impl Permissions {
                 self.add(namespace, "pods/eviction", None, &["create"]);
                 drain.of.iter().for_each(|of| self.add_pods(of, &["list"]));
             }
-            Step::MaintainNode(_) => {
+            Step::MaintainNode(maintenance) => {
+                if maintenance.reboot {
+                    self.add_function(ClusterFunction::Heartbeats);
+                }
                 self.add(None, "nodes", None, &["get", "patch"]);
                 self.add(None, "pods", None, &["list", "watch"]);
                 self.add(None, "pods/eviction", None, &["create"]);

@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: drain/nodes}
 spec:
   hypothesis: >-
-    Each node can be drained. Meanwhile, the workloads that are meant to survive drop no request, and afterwards all
-    workloads have their replicas again.
+    Each node can be drained, and rebooted if recoup can do that. Meanwhile, the workloads that are meant to survive
+    drop no request, and afterwards all workloads have their replicas again.
   profile: ha
   baseline: 6s
   stable: 3s
@@ -16,4 +16,4 @@ spec:
   variants:
     - name: default
       steps:
-        - maintainNode: {}
+        - maintainNode: {reboot: true}

@@ -27,7 +27,7 @@ use tokio::time::sleep;
 
 use self::{
     blocks::{Blocked, View},
-    subject::Subject,
+    subject::{Subject, Target},
 };
 use super::{
     client::api::Server,
@@ -101,10 +101,11 @@ impl<'a> Drain<'a> {
         loop {
             self.evict(true).await?;
             let now: Offset = self.now();
-            if self.give_up(|blocked| blocked.is_final(now)) {
+            if self.give_up(true, |blocked| blocked.is_final(now)) {
                 return Ok(false);
             }
-            if self.blocked().all(|blocked| blocked.may_need_evictions()) {
+            let pods = self.subjects.iter_mut().flat_map(|subject| subject.targets(true));
+            if pods.filter_map(|pod| pod.blocked.as_ref()).all(Blocked::may_need_evictions) {
                 return Ok(true);
             }
             self.follow_for(RETRY).await?;
@@ -136,20 +137,16 @@ impl<'a> Drain<'a> {
             // Other pods finish moving first, so that their outages are complete.
             let is_overdue: bool = now.since(self.progressed) >= self.request.limit;
             if is_overdue || self.subjects.iter().all(|subject| subject.is_settled(now)) {
-                self.give_up(|_| true);
+                self.give_up(false, |_| true);
                 return Ok(());
             }
         }
     }
 
-    fn blocked(&self) -> impl Iterator<Item = &Blocked> {
-        self.subjects.iter().flat_map(Subject::pods).filter_map(|pod| pod.blocked.as_ref())
-    }
-
     /// Logs the blocks that match. Returns whether there is any.
-    fn give_up(&mut self, matches: impl Fn(&Blocked) -> bool) -> bool {
+    fn give_up(&mut self, dry_run: bool, matches: impl Fn(&Blocked) -> bool) -> bool {
         let mut has_match: bool = false;
-        for pod in self.subjects.iter_mut().flat_map(Subject::pods_mut) {
+        for pod in self.subjects.iter_mut().flat_map(|subject| subject.targets(dry_run)) {
             pod.log.block =
                 pod.blocked.as_ref().filter(|blocked| matches(blocked)).map(|blocked| blocked.block.clone());
             has_match |= pod.log.block.is_some();
@@ -160,16 +157,12 @@ impl<'a> Drain<'a> {
     /// Sends an eviction for each pod that has not had a successful one.
     async fn evict(&mut self, dry_run: bool) -> Result<(), Failure> {
         let (api, clock) = (&ObjectApi::new(self.server), self.request.now);
-        let due = self.subjects[..self.begun].iter().flat_map(Subject::pods).filter(|pod| pod.is_due());
-        let evictions: Vec<_> = due.map(|pod| send(api, pod.object, dry_run, clock)).collect();
+        let pods = self.subjects[..self.begun].iter_mut().flat_map(|subject| subject.targets(dry_run));
+        let due: Vec<&mut Target<'a>> = pods.filter(|pod| pod.is_due()).collect();
+        let evictions: Vec<_> = due.iter().map(|pod| send(api, pod.object, dry_run, clock)).collect();
         let responses: Vec<(Offset, Result<(), Failure>)> =
             stream::iter(evictions).buffered(PARALLEL).collect().await;
         let mut view = View::new(self.server, self.first, &self.watch, &self.workloads, !dry_run);
-        let due: Vec<_> = self.subjects[..self.begun]
-            .iter_mut()
-            .flat_map(Subject::pods_mut)
-            .filter(|pod| pod.is_due())
-            .collect();
         for (pod, (sent, response)) in due.into_iter().zip(responses) {
             match response {
                 Ok(()) if dry_run => pod.blocked = None,

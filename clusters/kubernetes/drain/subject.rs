@@ -106,8 +106,10 @@ impl<'a> Subject<'a> {
         self.pods.iter().filter(|_| self.log.left.is_none())
     }
 
-    pub fn pods_mut(&mut self) -> impl Iterator<Item = &mut Target<'a>> {
-        self.pods.iter_mut().filter(|_| self.log.left.is_none())
+    /// The pods that get an eviction. A dry run deletes nothing, so it includes those that are left in place.
+    pub fn targets(&mut self, dry_run: bool) -> impl Iterator<Item = &mut Target<'a>> {
+        let is_included: bool = dry_run || self.log.left.is_none();
+        self.pods.iter_mut().filter(move |_| is_included)
     }
 
     /// Whether the workload has lost a pod that should get a replacement.
@@ -120,7 +122,7 @@ impl<'a> Subject<'a> {
         let example: &Pod = self.pods[0].object;
         let current: Vec<&Pod> = watch.pods().filter(|pod| is_sibling(pod, example)).collect();
         let mut has_progressed: bool = false;
-        for Target { object, log, blocked } in self.pods_mut().filter(|pod| pod.log.gone.is_none()) {
+        for Target { object, log, blocked } in self.targets(false).filter(|pod| pod.log.gone.is_none()) {
             let is_it = |pod: &&Pod| pod.metadata.uid == object.metadata.uid;
             let state: Option<&Pod> = current.iter().copied().find(is_it);
             log.was_killed |= state.or(watch.deleted.iter().find(is_it)).is_some_and(Pod::was_killed);

@@ -99,6 +99,15 @@ async fn a_hopeless_drain_evicts_nothing() {
 }
 
 #[tokio::test]
+async fn a_budget_also_blocks_the_drain_if_its_pod_is_left_in_place() {
+    let mut pods = [pod("web", "ReplicaSet", "w1"), pod("other", "ReplicaSet", "w1")];
+    pods[0]["spec"]["volumes"] = json!([{"emptyDir": {}}]);
+    let (log, evicted) = drain(&pods, &[budget("a", 1, 1)], &[]).await;
+    assert!(matches!(log.workloads[1].pods[0].block, Some(Block::NoDisruption { .. })));
+    assert_eq!(evicted, [""; 0]);
+}
+
+#[tokio::test]
 async fn an_operator_gets_the_chance_to_release_its_pod() {
     let pods = [pod("web", "Cluster", "w1"), pod("other", "ReplicaSet", "w1")];
     let (log, evicted) = drain(&pods, &[budget("a", 1, 1)], &[]).await;

@@ -38,7 +38,7 @@ use super::{
 };
 use crate::{
     ClusterError, Note, NotedUndo, Poll, Progress,
-    driver::{Drivers, FenceDriver, POWER_OFF},
+    driver::{Drivers, FenceDriver, POWER_OFF, SHUT_DOWN},
     error::while_doing,
 };
 
@@ -91,6 +91,11 @@ impl DriverPower {
         Ok(())
     }
 
+    /// Whether the driver can also shut a node down cleanly.
+    pub async fn can_shut_down(&self) -> Result<bool, ClusterError> {
+        Ok(self.drivers.operations(&self.driver).await?.contains(SHUT_DOWN))
+    }
+
     /// The control plane hosts that have no Node object.
     pub fn controllers(&self) -> Vec<Node> {
         let controllers = self.fence.iter().flat_map(|fence| fence.controllers());
@@ -120,7 +125,7 @@ impl DriverPower {
     /// Performs an action. Returns `None` if the action is not about power.
     pub async fn act(&self, node: &str, action: &NodeAction) -> Option<Result<ActionReport, ClusterError>> {
         let command = match action {
-            NodeAction::StopNode => DriverCommand::Inject,
+            NodeAction::StopNode | NodeAction::ShutDownNode => DriverCommand::Inject,
             NodeAction::InspectNode => DriverCommand::Evidence,
             NodeAction::StartNode => DriverCommand::Undo,
             NodeAction::DeadlineSet { id, undo, step, .. } if **undo == NodeAction::StartNode => {
@@ -139,7 +144,8 @@ impl DriverPower {
         if command == DriverCommand::Undo {
             self.off_since().remove(node);
         }
-        let report = switch(&self.drivers, &self.driver, node, command).await;
+        let operation: &str = if *action == NodeAction::ShutDownNode { SHUT_DOWN } else { POWER_OFF };
+        let report = switch(&self.drivers, &self.driver, operation, node, command).await;
         if command == DriverCommand::Inject && report.is_ok() {
             self.off_since().insert(node.to_owned(), Instant::now());
         }
@@ -164,6 +170,7 @@ impl DriverPower {
 async fn switch(
     drivers: &Drivers,
     driver: &str,
+    name: &str,
     node: &str,
     command: DriverCommand,
 ) -> Result<ActionReport, ClusterError> {
@@ -172,7 +179,7 @@ async fn switch(
         return Err(ClusterError::NoSuchNode(node.to_owned()));
     }
     let within = Span(NodeAction::StopNode.time_limit().unwrap_or_default());
-    let operation = DriverAction { driver: driver.to_owned(), name: POWER_OFF.to_owned(), command, within };
+    let operation = DriverAction { driver: driver.to_owned(), name: name.to_owned(), command, within };
     let report = drivers.operate_on(&operation, Some(node)).await?;
     let stopped = command == DriverCommand::Evidence && report.changed;
     Ok(ActionReport { stopped, how: Some("the driver".to_owned()), ..report })
@@ -184,7 +191,7 @@ pub async fn power_on(drivers: &Drivers, node: &str) -> Result<ActionReport, Clu
         missing: format!("{node} may still be powered off"),
         remedy: format!("add --driver with a driver that has the operation {POWER_OFF}"),
     })?;
-    switch(drivers, &driver, node, DriverCommand::Undo).await
+    switch(drivers, &driver, POWER_OFF, node, DriverCommand::Undo).await
 }
 
 /// Deletes a note. Succeeds if it does not exist.

@@ -15,8 +15,7 @@ use super::{
 };
 use crate::kubernetes::{objects::states::parse_minor, observe::sender_client::SenderClient};
 
-/// The grace period of recoup's pods in seconds. The binary runs as PID 1 without a SIGTERM handler, so it
-/// ignores the signal.
+/// The grace period of recoup's pods in seconds. They serve until it ends.
 const GRACE: u32 = 1;
 /// The grace period in seconds if nodes may be drained. kube-proxy stops routing to an evicted pod within a
 /// second or two.

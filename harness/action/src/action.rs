@@ -210,6 +210,8 @@ pub enum NodeAction {
     Unpause,
     /// Powers the node off without a graceful shutdown.
     StopNode,
+    /// Shuts the node down cleanly, and waits until it is off.
+    ShutDownNode,
     /// Powers the node on.
     StartNode,
     /// Drops packets.
@@ -336,6 +338,7 @@ impl NodeAction {
             NodeAction::Pause => "pausing the node".into(),
             NodeAction::Unpause => "unpausing the node".into(),
             NodeAction::StopNode => "cutting the power".into(),
+            NodeAction::ShutDownNode => "shutting down".into(),
             NodeAction::StartNode => "restoring the power".into(),
             NodeAction::DropAdd { rule } => format!("adding packet filter {}", rule.tag),
             NodeAction::Isolate { .. } => "cutting the node off the network".into(),
@@ -386,7 +389,9 @@ impl NodeAction {
                 Some(Duration::from_secs(120))
             }
             // A driver waits for its cloud provider.
-            NodeAction::StopNode | NodeAction::StartNode => Some(Duration::from_secs(180)),
+            NodeAction::StopNode | NodeAction::ShutDownNode | NodeAction::StartNode => {
+                Some(Duration::from_secs(180))
+            }
             _ => None,
         }
     }
@@ -496,6 +501,7 @@ pub enum Capability {
     Systemd,
     Pause,
     StopNode,
+    ShutDownNode,
     PacketFilter,
     EtcdAccess,
     /// The audit log shows which instance of a component made each write.
@@ -538,6 +544,7 @@ impl fmt::Display for Capability {
             Capability::Systemd => "systemd units",
             Capability::Pause => "nodes that can be paused",
             Capability::StopNode => "nodes that can be powered off",
+            Capability::ShutDownNode => "nodes that can be shut down cleanly",
             Capability::PacketFilter => "packet filters",
             Capability::EtcdAccess => "access to etcd",
             Capability::AuditLog => "audit logs",

@@ -1,6 +1,7 @@
 //! Replays drains of a kind cluster, whose workloads have planted defects.
 
 use recoup_model::{
+    cluster::drain,
     record::event::Event,
     result::{
         ExperimentResult, Verdict,
@@ -80,4 +81,18 @@ fn a_drain_does_not_pass_if_the_requests_pause() {
         "{}",
         result.explanation()
     );
+}
+
+#[test]
+fn a_node_must_come_back_from_its_reboot() {
+    let mut experiment = first("drain-reboot");
+    let result = experiment.judged();
+    assert!(result.verdict == Verdict::Pass && result.drains[0].reboot.is_some(), "{}", result.explanation());
+    for record in &mut experiment.records {
+        if let Event::Rebooted { reboot: drain::Reboot::Done { is_ready, .. }, .. } = &mut record.event {
+            *is_ready = false;
+        }
+    }
+    let result = experiment.judged();
+    assert_eq!((result.verdict, result.drains[0].findings[0].cause), (Verdict::Fail, Reboot));
 }

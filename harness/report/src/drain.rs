@@ -58,7 +58,8 @@ fn listed(run: &RunResult) -> (Vec<Entry>, Option<String>) {
 
 /// Summarizes an experiment that drained a node, unless something else has failed.
 pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
-    let [DrainResult { completed, duration, evicted, requests, dropped, findings, .. }] = &result.drains[..]
+    let [DrainResult { completed, duration, reboot, evicted, requests, dropped, findings, .. }] =
+        &result.drains[..]
     else {
         return None;
     };
@@ -70,6 +71,7 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         true => format!("evicted {evicted} in {duration}"),
         false => format!("the drain hangs; recoup gave up after {duration}, and had evicted {evicted}"),
     }];
+    parts.extend(reboot.map(|time| format!("rebooted in {time}")));
     parts.extend(
         (*requests > 0)
             .then(|| format!("replicated workloads dropped {dropped} of {requests} requests (target 0)")),

@@ -118,11 +118,12 @@ pub(super) async fn open_all<R: Send>(
         };
         let policy: Option<&str> =
             service.spec.as_ref().and_then(|spec| spec.external_traffic_policy.as_deref());
-        let is_local: bool = entry == Entry::LoadBalancer && policy == Some("Local");
+        let is_external: bool = entry == Entry::LoadBalancer;
+        let is_local: bool = is_external && policy == Some("Local");
         let is_elsewhere: bool = pods.iter().all(|pod| Some(&*pod.spec.node_name) != opening.target);
         found.push((
             is_elsewhere,
-            Backend { offering, workload: workload.clone(), class, is_local },
+            Backend { offering, workload: workload.clone(), class, is_external, is_local },
             request,
         ));
     }

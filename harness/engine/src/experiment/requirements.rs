@@ -88,6 +88,7 @@ pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -
     let mut plan = plan.clone();
     let fingerprint = cluster.fingerprint();
     plan.allow_for_shared_nodes(&fingerprint.nodes);
+    plan.limit_reboots(capabilities);
     if fingerprint.provider.needs_context() {
         existing::adapt(&mut plan, cluster, capabilities);
     }

@@ -1,20 +1,20 @@
-//! `maintainNode:` cordons a node, drains it, and uncordons it.
+//! `maintainNode:` cordons a node, drains it, reboots it if requested, and uncordons it.
 
 use recoup_clusters::cluster::DrainRequest;
 use recoup_model::{
-    cluster::drain::DrainLog,
+    cluster::drain::{DrainLog, Reboot},
     faults::{Cordon, MaintainNode, Target},
-    plan::Plan,
+    plan::ResolvedPlan,
     record::event::Event,
 };
 
-use super::inject::inject;
+use super::{inject::inject, reboot};
 use crate::{context::StepContext, error::ExperimentError};
 
 /// Returns once the node is uncordoned. After an error, the experiment's cleanup uncordons it.
 pub(super) async fn run(
     running: &StepContext,
-    plan: &Plan,
+    plan: &ResolvedPlan,
     settings: &MaintainNode,
     node: &String,
 ) -> Result<(), ExperimentError> {
@@ -29,7 +29,11 @@ pub(super) async fn run(
         progress: &|message| context.recorder.progress(message),
     };
     let log: DrainLog = context.cluster.drain(&request).await?;
-    context.recorder.record(Event::Drained { step: *step, log });
+    context.recorder.record(Event::Drained { step: *step, log: log.clone() });
+    if settings.reboot {
+        let reboot: Reboot = reboot::run(running, plan, node, &log).await?;
+        context.recorder.record(Event::Rebooted { step: *step, reboot });
+    }
     // If nothing is left to undo, an autoscaler has removed the node, which is not a failure.
     for entry in context.changes.undo_log().pending().iter().filter(|entry| entry.step == *step) {
         context.changes.end_fault(entry).await?;

@@ -12,6 +12,7 @@ mod load;
 mod maintain_node;
 mod power;
 mod procedure;
+mod reboot;
 mod requests;
 mod services;
 mod shortcuts;

@@ -38,7 +38,9 @@ pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
             *which = Some(lines.clone());
         }
         Event::Injected {
-            node, action: recoup_model::actions::Action::Node(NodeAction::StopNode), ..
+            node,
+            action: recoup_model::actions::Action::Node(NodeAction::StopNode | NodeAction::ShutDownNode),
+            ..
         } => {
             snapshots.entry(node.clone()).or_default().restarted = true;
         }

@@ -7,7 +7,7 @@ use recoup_model::{
     actions::{Action, ApiAction},
     cluster::{
         digest::Listing,
-        drain::DrainLog,
+        drain::{DrainLog, Reboot},
         membership::{Hashes, Membership},
         objects::ObjectRef,
         observation::{ContainerState, Failure, Observed},
@@ -110,6 +110,7 @@ pub(crate) struct StepTrace {
     pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionResponse>>,
     /// What a `maintainNode` step has observed.
     pub(crate) drain: Option<DrainLog>,
+    pub(crate) reboot: Option<Reboot>,
     /// The pods whose containers received a signal.
     pub(crate) signalled: Vec<String>,
     /// When a `change` step killed containers, and the name of their pod.
@@ -447,6 +448,15 @@ impl Timeline {
                 self.trace(*step).gone = Some(MilestoneOutcome::At(BoundedTime { low: *missing, at: *seen }));
             }
             Event::Drained { step, log } => self.trace(*step).drain = Some(log.clone()),
+            Event::Rebooted { step, reboot } => {
+                self.trace(*step).reboot = Some(reboot.clone());
+                // A reboot that did not happen excuses nothing, and needs no evidence.
+                if let Some(Step::MaintainNode(settings)) =
+                    self.plan.steps.get_mut((*step as usize).wrapping_sub(1))
+                {
+                    settings.reboot = matches!(reboot, Reboot::Done { .. });
+                }
+            }
             Event::PodsStayed { step } => self.trace(*step).gone = Some(MilestoneOutcome::Never),
             Event::PodsReplaced { step, missing, seen } => {
                 self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });
@@ -496,12 +506,11 @@ impl Timeline {
             let is_isolated = matches!(step, Step::Isolate(_));
             trace.targets.iter().map(move |node| {
                 let undone = trace.undone.iter().filter(|(other, ..)| other == node);
-                Stop {
-                    node,
-                    is_isolated,
-                    started: trace.started,
-                    undone: undone.map(|(.., ended)| *ended).max(),
-                }
+                let started: Offset = match trace.reboot {
+                    Some(Reboot::Done { began, .. }) => began,
+                    _ => trace.started,
+                };
+                Stop { node, is_isolated, started, undone: undone.map(|(.., ended)| *ended).max() }
             })
         })
     }

@@ -126,6 +126,21 @@ pub(super) fn elsewhere(log: &DrainLog, period: Period) -> Explanation {
         .or_delay(Failure::timeout(period))
 }
 
+/// Why requests failed while the node rebooted. With `is_external`, only those through a load balancer did.
+pub(super) fn of_reboot(is_external: bool, period: Period) -> Explanation {
+    let (why, fix): (&str, &str) = match is_external {
+        true => (
+            "the load balancer still sent traffic to the node while it rebooted",
+            "Before a reboot, give the node the label node.kubernetes.io/exclude-from-external-load-balancers",
+        ),
+        false => (
+            "the node was rebooting, and the requests need something on it",
+            "Check the DaemonSets and static pods that the workload uses",
+        ),
+    };
+    Explanation::new(DrainCause::Reboot, why, fix).or_delay(Failure::timeout(period))
+}
+
 fn is_down(workload: &DrainedWorkload, (first, last): Period) -> bool {
     workload.outages.iter().any(|(from, to)| *from <= last.plus(SEEN_LATE) && to.is_none_or(|to| first <= to))
 }

@@ -1,4 +1,4 @@
-//! Explains a drain that does not complete.
+//! Explains a drain or a reboot that does not complete.
 
 use recoup_model::{
     cluster::drain::{Block, DrainLog, DrainedWorkload},
@@ -9,7 +9,7 @@ use recoup_model::{
 
 use super::{
     Found,
-    causes::{Explanation, HANDLE_SIGTERM, of_replacement},
+    causes::{Explanation, HANDLE_SIGTERM, Period, of_replacement},
 };
 use crate::host::Failure;
 
@@ -112,4 +112,21 @@ pub(super) fn find(workload: &DrainedWorkload, log: &DrainLog) -> Option<Found> 
     };
     let effect: String = format!("the drain hangs on pod {} of {}", pod.name, workload.object);
     Some(Found { workload: workload.object.clone(), verdict, effect, outage: None, explanation })
+}
+
+/// The finding for a node that is not ready after its reboot.
+pub(super) fn of_boot(waited @ (began, ended): Period) -> Found {
+    let why: &str = "its kubelet sent no heartbeat, or did not report the node as Ready";
+    Found {
+        workload: String::new(),
+        verdict: Verdict::Fail,
+        effect: format!("the node had not come back {} after its shutdown", Span(ended.since(began))),
+        outage: None,
+        explanation: Explanation::new(
+            DrainCause::Reboot,
+            why,
+            "Read the node's console and the kubelet's log",
+        )
+        .or_delay(Failure::unrecovered(waited)),
+    }
 }

@@ -11,7 +11,7 @@ use recoup_model::{
     cluster::{
         accepted_risks::UNMANAGED_POD,
         discovery::GapState,
-        drain::{DrainLog, DrainedWorkload, LeftInPlace},
+        drain::{DrainLog, DrainedWorkload, LeftInPlace, Reboot},
         function::ClusterFunction,
         workloads::WorkloadClass,
     },
@@ -24,7 +24,10 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use self::{causes::Explanation, requests::Traffic};
+use self::{
+    causes::{Explanation, Period},
+    requests::Traffic,
+};
 use crate::{
     analysis::timeline::Timeline,
     availability::workload_outages,
@@ -59,15 +62,30 @@ pub(crate) fn judge(timeline: &Timeline, attribution: &mut Attribution<'_>) -> D
         let traffic: Vec<Traffic<'_>> = Traffic::all(timeline, log.began);
         let mut result = DrainResult::default();
         result.node.clone_from(node);
-        result.completed = log.pods().all(|pod| pod.gone.is_some());
+        // The dry run may have been rejected for a pod that is left in place.
+        let is_blocked: bool =
+            log.workloads.iter().flat_map(|workload| &workload.pods).any(|pod| pod.block.is_some());
+        result.completed = !is_blocked && log.pods().all(|pod| pod.gone.is_some());
         result.duration = Span(log.ended.since(log.began));
         result.evicted = log.pods().filter(|pod| pod.evicted.is_some()).count();
         for own in traffic.iter().filter(|own| own.backend.class == WorkloadClass::MeantToSurvive) {
             (result.requests, result.dropped) =
                 (result.requests + own.sent, result.dropped + own.dropped(log).len());
         }
-        for Found { workload, mut verdict, effect, outage, explanation } in findings(timeline, log, &traffic)
-        {
+        let (mut off, mut unready): (Option<Period>, Option<Found>) = (None, None);
+        match &trace.reboot {
+            Some(Reboot::Skipped { why }) => {
+                all.untested.push(format!("the reboot of {node}, because {why}"))
+            }
+            Some(Reboot::Done { began, ended, is_ready }) => {
+                off = Some((*began, *ended));
+                result.reboot = is_ready.then_some(Span(ended.since(*began)));
+                unready = (!is_ready).then(|| hangs::of_boot((*began, *ended)));
+            }
+            None => {}
+        }
+        let found = unready.into_iter().chain(findings(timeline, log, &traffic, off));
+        for Found { workload, mut verdict, effect, outage, explanation } in found {
             let Explanation { mut cause, mut why, mut fix, failure } = explanation;
             if verdict != Verdict::Pass {
                 let outcome = AssertionOutcome::new(verdict, format!("{effect}: {why}. {fix}")).late(failure);
@@ -85,16 +103,17 @@ pub(crate) fn judge(timeline: &Timeline, attribution: &mut Attribution<'_>) -> D
         all.conditions.extend(
             blind.map(|outcome| attribution.apply(outcome.with_failure(ReasonKind::Unmeasured.of(node)))),
         );
-        all.untested.extend(untested(timeline, log));
+        all.untested.extend(untested(timeline, log, &traffic));
         all.results.push(result);
     }
     all
 }
 
-fn findings(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'_>]) -> Vec<Found> {
+/// The node was `off` or booting in that period.
+fn findings(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'_>], off: Option<Period>) -> Vec<Found> {
     let mut all: Vec<Found> =
         log.workloads.iter().filter_map(|workload| hangs::find(workload, log)).collect();
-    all.extend(requests::findings(timeline, log, traffic));
+    all.extend(requests::findings(timeline, log, traffic, off));
     let later: Vec<WorkloadOutage> = workload_outages(timeline, &[]);
     for workload in &log.workloads {
         // Where recoup sends requests, they decide.
@@ -219,7 +238,7 @@ fn unmeasured(
 }
 
 /// The pods that recoup has left in place, and the Services without requests.
-fn untested(timeline: &Timeline, log: &DrainLog) -> Vec<String> {
+fn untested(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'_>]) -> Vec<String> {
     let left = [LeftInPlace::EmptyDir, LeftInPlace::Unmanaged].into_iter().filter_map(|reason| {
         let mut own = log.workloads.iter().filter(|workload| workload.left == Some(reason)).peekable();
         own.peek()?;
@@ -235,5 +254,14 @@ fn untested(timeline: &Timeline, log: &DrainLog) -> Vec<String> {
     });
     let gaps = timeline.plan.discovery.gaps_of(ClusterFunction::NewConnections);
     let gaps = gaps.filter(|gap| gap.state != GapState::Absent).map(|gap| format!("requests, because {gap}"));
-    left.chain(gaps).collect()
+    let is_unmeasured = |workload: &&DrainedWorkload| {
+        workload.left.is_none()
+            && !workload.is_add_on
+            && traffic.iter().all(|own| own.backend.workload != workload.object)
+    };
+    let followed: String =
+        humanize::some(log.workloads.iter().filter(is_unmeasured).map(|workload| &workload.object));
+    let followed = (!followed.is_empty())
+        .then(|| format!("requests to {followed}; recoup only checked that a pod stayed Ready"));
+    left.chain(followed).chain(gaps).collect()
 }

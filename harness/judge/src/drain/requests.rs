@@ -15,7 +15,7 @@ use recoup_model::{
 
 use super::{
     Found,
-    causes::{Explanation, of_requests, stopping},
+    causes::{Explanation, Period, of_reboot, of_requests, stopping},
     verdict,
 };
 use crate::analysis::{
@@ -115,7 +115,12 @@ impl<'t> Traffic<'t> {
 }
 
 /// One finding for each Service or load balancer, and each cause.
-pub(super) fn findings(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'_>]) -> Vec<Found> {
+pub(super) fn findings(
+    timeline: &Timeline,
+    log: &DrainLog,
+    traffic: &[Traffic<'_>],
+    off: Option<Period>,
+) -> Vec<Found> {
     let mut all: Vec<Found> = Vec::new();
     for own in traffic {
         let dropped: Vec<&Attempt> = own.dropped(log);
@@ -127,7 +132,12 @@ pub(super) fn findings(timeline: &Timeline, log: &DrainLog, traffic: &[Traffic<'
                 let is_only_external: bool = of_twin.iter().all(|attempt| {
                     attempt.sent.plus(SAME_PERIOD / 2) < last || attempt.sent > last.plus(SAME_PERIOD)
                 });
-                let explanation: Explanation = of_requests(log, own.backend, failed, is_only_external);
+                let explanation: Explanation = match off {
+                    Some((began, ended)) if (began..=ended.plus(SAME_PERIOD)).contains(&failed[0].done) => {
+                        of_reboot(own.backend.is_external && is_only_external, (first, last))
+                    }
+                    _ => of_requests(log, own.backend, failed, is_only_external),
+                };
                 (explanation.cause, (failed, last.since(first) + own.period, explanation))
             });
         for (cause, mut periods) in group(periods) {

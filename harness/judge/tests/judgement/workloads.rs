@@ -175,6 +175,7 @@ fn lost_requests_are_measured_and_fail_only_for_a_workload_that_is_meant_to_surv
             offering: "LoadBalancer a/b".into(),
             workload: "web".into(),
             class,
+            is_external: true,
             is_local: false,
         }];
         let [loss] = &covered(&scenario).0.requests[..] else { panic!("{:?}", covered(&scenario)) };

@@ -30,6 +30,9 @@ pub struct Backend {
     pub workload: String,
     /// The class of the pods that the Service selects.
     pub class: WorkloadClass,
+    /// Whether this is a load balancer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_external: bool,
     /// Whether this is a load balancer with `externalTrafficPolicy: Local`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_local: bool,

@@ -107,6 +107,17 @@ pub enum Block {
     Terminating,
 }
 
+/// What became of the reboot after a drain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "kind")]
+#[expect(missing_docs, reason = "the variants explain their fields")]
+pub enum Reboot {
+    /// recoup did not shut the node down.
+    Skipped { why: String },
+    /// The shutdown `began`, and recoup waited for the node until `ended`.
+    Done { began: Offset, ended: Offset, is_ready: bool },
+}
+
 /// Why an eviction needs the user's consent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -99,7 +99,7 @@ pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
-pub use maintain_node::MaintainNode;
+pub use maintain_node::{CleanShutdown, MaintainNode};
 #[doc(hidden)]
 pub use manifests::check_manifest;
 pub(crate) use manifests::header;

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 
 use super::{Plan, Turns};
 use crate::{
+    action::Capability,
     cluster::topology::NodeRole,
     faults::{MaintainNode, Step},
 };
@@ -24,6 +25,23 @@ impl Plan {
             Step::MaintainNode(MaintainNode { on: None, max_nodes, .. }) => Some(*max_nodes as usize),
             _ => None,
         })
+    }
+
+    /// Omits the reboots of `maintainNode` steps if the cluster cannot do them, or the user has not allowed them.
+    pub fn limit_reboots(&mut self, capabilities: &[Capability]) {
+        let why: &str = if !capabilities.contains(&Capability::ShutDownNode) {
+            "reboots, which need a --driver with the operation shut-down-node"
+        } else if !self.allows_node_loss && !capabilities.contains(&Capability::Disposable) {
+            "reboots, which need --allow-node-loss"
+        } else {
+            return;
+        };
+        for step in &mut self.steps {
+            if let Step::MaintainNode(MaintainNode { reboot: reboot @ true, .. }) = step {
+                *reboot = false;
+                self.untested.push(why.to_owned());
+            }
+        }
     }
 
     /// The plan that drains the node with this role and this number, counted from 1.

@@ -16,7 +16,7 @@ use crate::{
         application::ApplicationState,
         configuration::Configuration,
         digest::Listing,
-        drain::DrainLog,
+        drain::{DrainLog, Reboot},
         membership::{Hashes, Membership},
         objects::ObjectRef,
         observation::{ContainerState, Endpoint, Failure, Observed},
@@ -200,6 +200,8 @@ pub enum Event {
     PodsStayed { step: u32 },
     /// A `maintainNode` step has drained its node, or has given up.
     Drained { step: u32, log: DrainLog },
+    /// A `maintainNode` step has rebooted its node, or has decided against that.
+    Rebooted { step: u32, reboot: Reboot },
     /// An entry of the history of objects.
     History { entry: Box<HistoryEntry> },
     /// The state of the user's application has changed, or can be read again.

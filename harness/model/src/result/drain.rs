@@ -17,6 +17,9 @@ pub struct DrainResult {
     pub completed: bool,
     /// The time until the replacements had settled, or until recoup gave up.
     pub duration: Span,
+    /// The time from the shutdown until the node was ready again, if it was rebooted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<Span>,
     /// The number of evicted pods.
     pub evicted: usize,
     /// The number of requests to workloads that are meant to survive, from the start of the drain.
@@ -31,7 +34,7 @@ pub struct DrainResult {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DrainFinding {
-    /// For example `Deployment shop/web`.
+    /// For example `Deployment shop/web`. Empty if the finding is about the node.
     pub workload: String,
     /// `pass` if the finding is only reported.
     pub verdict: Verdict,
@@ -85,6 +88,8 @@ pub enum DrainCause {
     Unmanaged,
     /// The replacement runs on the cordoned node again.
     ToleratesCordon,
+    /// The node was off or booting.
+    Reboot,
     /// The evidence fits no known cause.
     Unknown,
 }

@@ -176,7 +176,8 @@ impl<'a> Guards<'a> {
         })
     }
 
-    fn loss_without(&self, lost: &[String]) -> Option<QuorumLoss> {
+    /// Why the control plane may not survive without the `lost` nodes.
+    pub fn loss_without(&self, lost: &[String]) -> Option<QuorumLoss> {
         let mut planes = self.cluster.hosts_with_role(NodeRole::ControlPlane).peekable();
         if planes.peek().is_some() && planes.all(|plane| lost.contains(&plane.name)) {
             let text: String = format!("no control plane node would remain without {}", lost.join(", "));

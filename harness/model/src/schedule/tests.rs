@@ -289,7 +289,12 @@ fn the_consent_to_lose_a_node_is_none_to_drain_one() {
     assert!(
         missing(Plan { allows_node_loss: true, ..plan("drain/nodes") }).unwrap().contains("--allow-drain")
     );
-    assert_eq!(missing(Plan { allows_drain: true, ..plan("drain/nodes") }), None);
+    // The consent to drain a node is none to reboot it.
+    let mut drain = Plan { allows_drain: true, ..plan("drain/nodes") };
+    assert!(missing(drain.clone()).unwrap().contains("--allow-node-loss"));
+    drain.limit_reboots(&[crate::action::Capability::ShutDownNode]);
+    assert_eq!(drain.untested, ["reboots, which need --allow-node-loss"]);
+    assert_eq!(missing(drain), None);
 }
 
 fn worlds() -> impl Strategy<Value = World> {

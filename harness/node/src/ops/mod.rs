@@ -107,6 +107,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::Pause
         | NodeAction::Unpause
         | NodeAction::StopNode
+        | NodeAction::ShutDownNode
         | NodeAction::LoadClear
         | NodeAction::ProxyModeRestore { .. }
         | NodeAction::StartNode

@@ -32,6 +32,7 @@ mod websocket_server;
 use std::{
     env,
     net::{SocketAddr, TcpListener},
+    process,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     thread,
     time::Duration,
@@ -41,7 +42,10 @@ use self::measurement::Measurements;
 use recoup_node::{AGENT_PORT, SENDER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
 use serde_json::json;
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    sys,
+};
 pub use agent::{PATH, enter, install};
 use http::{Response, message, parameter};
 
@@ -51,6 +55,9 @@ use http::{Response, message, parameter};
 /// every 20 ms. Together with the outgoing connections, the total stays below 1,024, the lowest open file
 /// limit of a container.
 const MAX_CONNECTIONS: usize = 480;
+
+/// How long a pod serves after SIGTERM. No grace period of recoup's pods is longer.
+const LINGER: Duration = Duration::from_secs(5);
 
 const NO_TOKEN: &str = "the request does not have this run's token";
 
@@ -122,7 +129,20 @@ fn listen(
 ) -> Result<()> {
     let listener = TcpListener::bind(addresses)
         .map_err(|source| Error::Listen { addresses: addresses.to_vec(), source })?;
+    if process::id() == 1 {
+        sys::catch_termination();
+        thread::spawn(exit_after_termination);
+    }
     server::serve(&listener, MAX_CONNECTIONS, handler)
+}
+
+/// The kernel does not terminate a container's first process. A node that shuts down would wait 90 s for it.
+fn exit_after_termination() {
+    while !sys::is_terminated() {
+        thread::sleep(Duration::from_millis(500));
+    }
+    thread::sleep(LINGER);
+    process::exit(0);
 }
 
 /// Handles a request to an echo pod. `/` returns the pod's identity, and `/fetch/IP:PORT/MILLIS&token=T`
