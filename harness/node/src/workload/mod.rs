@@ -129,20 +129,17 @@ fn listen(
 ) -> Result<()> {
     let listener = TcpListener::bind(addresses)
         .map_err(|source| Error::Listen { addresses: addresses.to_vec(), source })?;
-    if process::id() == 1 {
-        sys::catch_termination();
-        thread::spawn(exit_after_termination);
+    if process::id() != 1 {
+        server::serve(&listener, MAX_CONNECTIONS, handler)
     }
-    server::serve(&listener, MAX_CONNECTIONS, handler)
-}
-
-/// The kernel does not terminate a container's first process. A node that shuts down would wait 90 s for it.
-fn exit_after_termination() {
+    // The kernel does not terminate a container's first process. A node that shuts down would wait 90 s for it.
+    sys::catch_termination();
+    thread::spawn(move || server::serve(&listener, MAX_CONNECTIONS, handler));
     while !sys::is_terminated() {
         thread::sleep(Duration::from_millis(500));
     }
     thread::sleep(LINGER);
-    process::exit(0);
+    Ok(())
 }
 
 /// Handles a request to an echo pod. `/` returns the pod's identity, and `/fetch/IP:PORT/MILLIS&token=T`
