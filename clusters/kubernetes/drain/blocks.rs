@@ -37,6 +37,9 @@ const SCALE_UP: Duration = Duration::from_secs(25);
 const ROLLOUT: Duration = Duration::from_secs(30);
 /// The reasons of the events with which cluster-autoscaler and Karpenter announce a new node for a pod.
 const NEW_NODE: [&str; 2] = ["TriggeredScaleUp", "Nominated"];
+/// The kinds of workloads that do not react to a cordon.
+const BUILT_IN_OWNERS: [&str; 6] =
+    ["Deployment", "ReplicaSet", "StatefulSet", "ReplicationController", "Job", "Pod"];
 /// The maximum length of a quoted error, in characters.
 const LENGTH: usize = 300;
 
@@ -149,11 +152,11 @@ impl<'a> View<'a> {
         if expected.max(before) <= desired {
             // An operator may switch over to another replica when it sees the cordon.
             let is_operated: bool = budget.metadata.owner_references.is_some()
-                || !["Deployment", "ReplicaSet", "StatefulSet", "ReplicationController"]
-                    .contains(&pod.workload().1)
+                || !BUILT_IN_OWNERS.contains(&pod.workload().1)
                 || neighbours().any(|other| is_sibling(other, pod) && !selects(budget, other));
             let block = Block::NoDisruption { budget: title(budget), pods: desired, is_operated };
-            return Some((block, (!is_operated).then_some(Duration::ZERO)));
+            // Such a budget lets a Job finish first.
+            return Some((block, (!is_operated && !pod.completes()).then_some(Duration::ZERO)));
         }
         let culprit: Option<&Pod> = selected.into_iter().find(|other| !other.is_ready());
         let is_replacement: bool = self.is_evicting

@@ -34,6 +34,8 @@ pub(super) struct Target<'a> {
     pub log: DrainedPod,
     /// What keeps the pod on the node at the moment.
     pub blocked: Option<Blocked>,
+    /// Whether the pod is left in place, so that its evictions are only dry runs.
+    pub stays: bool,
 }
 
 impl Target<'_> {
@@ -66,11 +68,12 @@ impl<'a> Subject<'a> {
             // An operator may own both servers and pods that run once.
             pods.retain(|pod| pod.completes() == before.completes);
             let example: &Pod = pods.first()?;
+            let left: Option<LeftInPlace> = LeftInPlace::of(&object, before, request.accepted);
             let ready = first.pods.iter().filter(|pod| pod.is_ready() && is_sibling(pod, example));
             Some(Subject {
                 seen_ready: ready.map(|pod| pod.metadata.uid.clone()).collect(),
                 log: DrainedWorkload {
-                    left: LeftInPlace::of(&object, before, request.accepted),
+                    left,
                     object,
                     class: before.class(),
                     is_add_on: before.is_add_on,
@@ -90,6 +93,7 @@ impl<'a> Subject<'a> {
                     object,
                     log: DrainedPod { name: object.metadata.name.clone(), ..DrainedPod::default() },
                     blocked: None,
+                    stays: left.is_some(),
                 })),
                 is_starting: false,
             })
@@ -103,13 +107,13 @@ impl<'a> Subject<'a> {
 
     /// The pods that recoup may evict.
     pub fn pods(&self) -> impl Iterator<Item = &Target<'a>> {
-        self.pods.iter().filter(|_| self.log.left.is_none())
+        self.pods.iter().filter(|pod| !pod.stays)
     }
 
-    /// The pods that get an eviction. A dry run deletes nothing, so it includes those that are left in place.
+    /// The pods that get an eviction. A dry run deletes nothing, so it includes those that are left in place. Such a pod
+    /// remains a target for as long as it would block a real drain.
     pub fn targets(&mut self, dry_run: bool) -> impl Iterator<Item = &mut Target<'a>> {
-        let is_included: bool = dry_run || self.log.left.is_none();
-        self.pods.iter_mut().filter(move |_| is_included)
+        self.pods.iter_mut().filter(move |pod| dry_run || !pod.stays || pod.blocked.is_some())
     }
 
     /// Whether the workload has lost a pod that should get a replacement.
@@ -185,9 +189,9 @@ impl<'a> Subject<'a> {
     /// Whether waiting longer would change nothing.
     pub fn is_settled(&self, now: Offset) -> bool {
         let is_over = |pod: &Target<'_>| {
-            pod.log.gone.is_some() || pod.blocked.as_ref().is_some_and(|blocked| blocked.is_final(now))
+            pod.log.gone.is_some() || pod.blocked.as_ref().map_or(pod.stays, |blocked| blocked.is_final(now))
         };
-        !self.is_starting && self.pods().all(is_over)
+        !self.is_starting && self.pods.iter().all(is_over)
     }
 
     pub fn into_log(self) -> DrainedWorkload {

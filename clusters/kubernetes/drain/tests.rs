@@ -100,11 +100,16 @@ async fn a_hopeless_drain_evicts_nothing() {
 
 #[tokio::test]
 async fn a_budget_also_blocks_the_drain_if_its_pod_is_left_in_place() {
-    let mut pods = [pod("web", "ReplicaSet", "w1"), pod("other", "ReplicaSet", "w1")];
-    pods[0]["spec"]["volumes"] = json!([{"emptyDir": {}}]);
-    let (log, evicted) = drain(&pods, &[budget("a", 1, 1)], &[]).await;
-    assert!(matches!(log.workloads[1].pods[0].block, Some(Block::NoDisruption { .. })));
-    assert_eq!(evicted, [""; 0]);
+    // A Job may finish, and an operator may release its pod, so recoup evicts the other pod meanwhile.
+    for (owner, expected) in [("ReplicaSet", ""), ("", ""), ("Job", "other-w1"), ("Cluster", "other-w1")] {
+        let mut pods = [pod("web", owner, "w1"), pod("other", "ReplicaSet", "w1")];
+        pods[0]["spec"]["volumes"] = json!([{"emptyDir": {}}]);
+        pods[0]["spec"]["restartPolicy"] = json!(if owner == "Job" { "Never" } else { "Always" });
+        let (log, evicted) = drain(&pods, &[budget("a", 1, 1)], &[]).await;
+        let web = log.workloads.iter().find(|workload| workload.left.is_some()).unwrap();
+        assert!(matches!(web.pods[0].block, Some(Block::NoDisruption { .. })), "{owner}");
+        assert_eq!(evicted.join(" "), expected, "{owner}");
+    }
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::{
+        drain::DrainLog,
         forecast::Fate,
         function::ClusterFunction,
         risk::{Risk, RiskTrigger},
@@ -12,6 +13,7 @@ use recoup_model::{
     result::{
         ExperimentResult, ReasonKind, SuggestedFix, Verdict,
         coverage::{Coverage, FunctionOutage, OutagePhase, RiskResult},
+        drain::DrainResult,
     },
     suite::Assertion,
     time::{Offset, Span},
@@ -244,6 +246,32 @@ fn of_forecast(
     })
 }
 
+/// Confirms the risk of a blocked drain if its budget has blocked one. Only a completed drain refutes it.
+fn of_drain(
+    timeline: &Timeline,
+    result: &ExperimentResult,
+    risk: &Risk,
+    cluster: &Fingerprint,
+) -> Option<RiskResult> {
+    let drain = result.drains.iter().find(|drain| risk.nodes.contains(&drain.node));
+    let drain: &DrainResult = drain.filter(|_| risk.trigger == RiskTrigger::Drain)?;
+    let mut blocks = timeline.steps.values().flat_map(|trace| &trace.drain).flat_map(DrainLog::blocks);
+    let mut tested: RiskResult = RiskResult::untested(risk, cluster);
+    if blocks.any(|block| block.budgets().contains(&risk.object)) {
+        tested.outages.push(FunctionOutage {
+            experiment: result.id.clone(),
+            function: ClusterFunction::Workloads,
+            phase: OutagePhase::DuringFault,
+            duration: drain.duration,
+            recovered: false,
+        });
+    } else if !drain.completed {
+        tested.undecided = Some(format!("the drain of {} hung for another reason", drain.node));
+        return Some(tested);
+    }
+    Some(RiskResult { tested_on: vec![drain.node.clone()], ..tested })
+}
+
 /// What the experiment shows about each risk whose event it has caused.
 pub(crate) fn results(
     timeline: &Timeline,
@@ -254,6 +282,7 @@ pub(crate) fn results(
     let mut all: Vec<RiskResult> = Vec::new();
     for risk in &timeline.plan.risks {
         of_forecast(timeline, result, risk, cluster, coverage)
+            .or_else(|| of_drain(timeline, result, risk, cluster))
             .into_iter()
             .for_each(|tested| tested.add_to(&mut all));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
-    cluster::risk::Inspection,
+    cluster::risk::{Inspection, RiskTrigger},
     humanize::count,
     result::{
         RunResult,
@@ -24,6 +24,9 @@ const WIDTH: usize = 120;
 /// The status of a risk, with its outages or the reason.
 fn status(result: &RiskResult) -> String {
     let why: String = match result.status {
+        RiskStatus::Confirmed if result.risk.trigger == RiskTrigger::Drain => {
+            format!("{} hung", result.risk.event_on(&result.tested_on))
+        }
         RiskStatus::Confirmed => {
             describe_outages(&result.outages, |experiment, _| format!("in {experiment}")).join("; ")
         }
@@ -99,13 +102,22 @@ fn entries(run: &RunResult) -> Vec<String> {
     risks(run, |_| true).into_iter().chain(unread).collect()
 }
 
-/// The risks that are not already printed as the cause of a failure. Of the forecasts, only the refuted ones are news.
+/// The risks that are not already printed as the cause of a failure. Of those of workloads, only the refuted ones are
+/// news. Risks that have nothing to do with the experiments are only counted.
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
     let printed: BTreeSet<&String> =
         run.experiments.iter().flat_map(|result| &result.cures).map(|fix| &fix.outage).collect();
-    let mut entries: Vec<String> = risks(run, |RiskResult { risk, status, .. }| {
-        !printed.contains(&risk.evidence) && (!risk.is_forecast() || *status == RiskStatus::NotConfirmed)
-    });
+    let is_news = |RiskResult { risk, status, .. }: &RiskResult| {
+        !printed.contains(&risk.evidence) && (!risk.is_of_workload() || *status == RiskStatus::NotConfirmed)
+    };
+    let is_unrelated = |result: &RiskResult| {
+        result.status == RiskStatus::NotTested && result.undecided.is_none() && run.availability.is_empty()
+    };
+    let mut entries: Vec<String> = risks(run, |result| is_news(result) && !is_unrelated(result));
+    let unrelated: usize = risks(run, |result| is_news(result) && is_unrelated(result)).len();
+    entries.extend((unrelated > 0).then(|| {
+        format!("These experiments do not test {} of the cluster; see report.html.", count(unrelated, "risk"))
+    }));
     entries.extend(BTreeSet::from_iter(run.inspections.iter().flat_map(unmatched)));
     section("", entries.iter().map(|entry| wrap_at(entry, "      ", width).trim_start().to_owned()), "\n")
 }
@@ -137,7 +149,7 @@ pub(crate) fn junit(run: &RunResult) -> Option<TestSuite> {
         let mut status: TestCaseStatus = match (result.status, &risk.accepted) {
             (RiskStatus::NotConfirmed, _) => TestCaseStatus::success(),
             // The outage of a workload fails its experiment, if it fails anything.
-            (RiskStatus::Confirmed, None) if !risk.is_forecast() => {
+            (RiskStatus::Confirmed, None) if !risk.is_of_workload() => {
                 TestCaseStatus::non_success(NonSuccessKind::Failure)
             }
             _ => TestCaseStatus::skipped(),

@@ -29,9 +29,10 @@ pub(super) async fn run(
         progress: &|message| context.recorder.progress(message),
     };
     let log: DrainLog = context.cluster.drain(&request).await?;
-    context.recorder.record(Event::Drained { step: *step, log: log.clone() });
+    let is_empty: bool = log.has_emptied_node();
+    context.recorder.record(Event::Drained { step: *step, log });
     if settings.reboot {
-        let reboot: Reboot = reboot::run(running, plan, node, &log).await?;
+        let reboot: Reboot = reboot::run(running, plan, node, is_empty).await?;
         context.recorder.record(Event::Rebooted { step: *step, reboot });
     }
     // If nothing is left to undo, an autoscaler has removed the node, which is not a failure.

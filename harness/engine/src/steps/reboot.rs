@@ -6,12 +6,13 @@ use recoup_clusters::Poll;
 use recoup_model::{
     actions::{ApiAction, Part},
     cluster::{
-        drain::{DrainLog, Reboot},
+        drain::Reboot,
         inventory::Inventory,
         objects::ObjectRef,
         quorum::Voters,
     },
     faults::{CleanShutdown, Step},
+    history::has_condition,
     plan::ResolvedPlan,
     schedule::{Guards, Rejection},
     time::{Offset, Span},
@@ -33,11 +34,11 @@ pub(super) async fn run(
     running: &StepContext,
     plan: &ResolvedPlan,
     node: &String,
-    log: &DrainLog,
+    is_empty: bool,
 ) -> Result<Reboot, ExperimentError> {
     let context: &Context = &running.context;
     let (shutdown, nodes) = (CleanShutdown::of(node), std::slice::from_ref(node));
-    if let Some(why) = reason_to_skip(context, plan, &shutdown, nodes, log).await? {
+    if let Some(why) = reason_to_skip(context, plan, &shutdown, nodes, is_empty).await? {
         return Ok(Reboot::Skipped { why });
     }
     context.recorder.progress(format!("rebooting {node}"));
@@ -55,12 +56,8 @@ async fn reason_to_skip(
     plan: &ResolvedPlan,
     shutdown: &CleanShutdown,
     nodes: &[String],
-    log: &DrainLog,
+    is_empty: bool,
 ) -> Result<Option<String>, ExperimentError> {
-    let is_empty: bool = log
-        .workloads
-        .iter()
-        .all(|workload| !workload.has_returned && workload.pods.iter().all(|pod| pod.gone.is_some()));
     if !is_empty {
         return Ok(Some("pods remain on it".to_owned()));
     }
@@ -87,7 +84,7 @@ async fn await_ready(context: &Context, node: &str) -> bool {
         let is_running: bool =
             renewed.is_some_and(|renewed| *first.get_or_insert_with(|| renewed.clone()) != renewed);
         if is_running
-            && read(context, &ObjectRef::global("Node", node)).await.is_some_and(|node| is_ready(&node))
+            && read(context, &ObjectRef::global("Node", node)).await.is_some_and(|node| has_condition(&node, "Ready"))
         {
             return true;
         }
@@ -110,9 +107,4 @@ async fn read(context: &Context, object: &ObjectRef) -> Option<Value> {
         .ok()?
         .found
         .now
-}
-
-fn is_ready(node: &Value) -> bool {
-    let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }

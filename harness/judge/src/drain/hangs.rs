@@ -29,6 +29,7 @@ pub(super) fn find(workload: &DrainedWorkload, log: &DrainLog) -> Option<Found> 
                 humanize::count(*pods, "ready pod")
             ),
             match is_operated {
+                false if workload.is_unmanaged => "Let the pod finish before a drain, or remove the budget",
                 true => {
                     "If an operator manages the budget, find out why it has not released the pod; otherwise add a replica"
                 }

@@ -62,10 +62,7 @@ pub(crate) fn judge(timeline: &Timeline, attribution: &mut Attribution<'_>) -> D
         let traffic: Vec<Traffic<'_>> = Traffic::all(timeline, log.began);
         let mut result = DrainResult::default();
         result.node.clone_from(node);
-        // The dry run may have been rejected for a pod that is left in place.
-        let is_blocked: bool =
-            log.workloads.iter().flat_map(|workload| &workload.pods).any(|pod| pod.block.is_some());
-        result.completed = !is_blocked && log.pods().all(|pod| pod.gone.is_some());
+        result.completed = log.blocks().next().is_none() && log.pods().all(|pod| pod.gone.is_some());
         result.duration = Span(log.ended.since(log.began));
         result.evicted = log.pods().filter(|pod| pod.evicted.is_some()).count();
         for own in traffic.iter().filter(|own| own.backend.class == WorkloadClass::MeantToSurvive) {

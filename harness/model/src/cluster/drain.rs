@@ -138,7 +138,31 @@ impl LeftInPlace {
     }
 }
 
+impl Block {
+    /// The budgets that reject the eviction.
+    pub fn budgets(&self) -> &[String] {
+        match self {
+            Block::NoDisruption { budget, .. }
+            | Block::InvalidBudget { budget, .. }
+            | Block::BudgetInUse { budget, .. } => std::slice::from_ref(budget),
+            Block::SeveralBudgets { budgets } => budgets,
+            Block::Denied { .. } | Block::Error { .. } | Block::Finalizers { .. } | Block::Terminating => &[],
+        }
+    }
+}
+
 impl DrainLog {
+    /// What has made recoup give up. This includes the pods that are left in place.
+    pub fn blocks(&self) -> impl Iterator<Item = &Block> {
+        self.workloads.iter().flat_map(|workload| &workload.pods).filter_map(|pod| pod.block.as_ref())
+    }
+
+    /// Whether the node has only DaemonSets and static pods now.
+    pub fn has_emptied_node(&self) -> bool {
+        let is_gone = |workload: &DrainedWorkload| workload.pods.iter().all(|pod| pod.gone.is_some());
+        self.workloads.iter().all(|workload| !workload.has_returned && is_gone(workload))
+    }
+
     /// The pods that recoup may evict.
     pub fn pods(&self) -> impl Iterator<Item = &DrainedPod> {
         self.workloads.iter().filter(|workload| workload.left.is_none()).flat_map(|workload| &workload.pods)

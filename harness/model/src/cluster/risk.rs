@@ -88,6 +88,11 @@ impl Risk {
         matches!(self.trigger, RiskTrigger::Forecast(_))
     }
 
+    /// Whether the risk concerns the user's workloads, whose verdict follows from what they did, and not from risks.
+    pub fn is_of_workload(&self) -> bool {
+        self.is_forecast() || self.trigger == RiskTrigger::Drain
+    }
+
     /// Whether a fault could confirm the risk.
     pub fn predicts_outage(&self) -> bool {
         self.trigger != RiskTrigger::Unknown

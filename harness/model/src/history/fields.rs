@@ -13,7 +13,8 @@ pub(super) fn condition<'a>(object: &'a Value, name: &str) -> Option<&'a Value> 
     items(&object["status"]["conditions"]).find(|one| one["type"] == name)
 }
 
-pub(super) fn has_condition(object: &Value, name: &str) -> bool {
+/// Whether a condition in the status of an object is `True`.
+pub fn has_condition(object: &Value, name: &str) -> bool {
     condition(object, name).is_some_and(|one| one["status"] == "True")
 }
 

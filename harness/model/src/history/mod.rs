@@ -12,7 +12,7 @@ mod resource;
 mod summary;
 
 pub use entry::{HistoryEntry, Ownership};
-pub use fields::{Budget, Controller, CronJob, Endpoints, Job, Node, Quota, Service};
+pub use fields::{Budget, Controller, CronJob, Endpoints, Job, Node, Quota, Service, has_condition};
 pub use object::{Fields, HasFields, Labels, ObjectState, Owner};
 pub use pod::{Container, ContainerRole, Pod, PodPhase, RunState};
 pub use quantity::{Amounts, parse_quantity};

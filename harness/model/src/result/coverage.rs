@@ -227,10 +227,8 @@ impl RiskResult {
 
     /// Whether the risk keeps recoup from calling the cluster highly available.
     pub fn is_open(&self) -> bool {
-        // The verdict on the applications follows from what their workloads did.
-        let is_of_workload: bool = self.risk.is_forecast() || self.risk.trigger == RiskTrigger::Drain;
         self.risk.predicts_outage()
-            && !is_of_workload
+            && !self.risk.is_of_workload()
             && self.risk.accepted.is_none()
             && self.status != RiskStatus::NotConfirmed
     }

@@ -174,7 +174,7 @@ mod tests {
     fn soak_experiments_are_selected_by_name_and_short() {
         let found = candidates("ha", "soak/").expect("some");
         let ids: Vec<&str> = found.iter().map(|one| one.plan.id.as_str()).collect();
-        let variants = ["unit", "drop", "pause", "stop", "isolate", "cordon", "services", "load"];
+        let variants = ["unit", "drop", "pause", "stop", "isolate", "cordon", "drain", "services", "load"];
         assert_eq!(ids, variants.map(|variant| format!("soak/short/{variant}")));
         assert!(found.iter().all(|one| length(&one.plan) <= 35.0 || one.plan.id == "soak/short/services"));
         assert!(candidates("single", "soak/").expect("none").is_empty());

@@ -30,6 +30,9 @@ spec:
     - name: cordon
       steps:
         - cordon: {on: worker, for: 15s}
+    - name: drain
+      steps:
+        - maintainNode: {on: worker, within: 20s}
     - name: services
       steps:
         - services: {count: 100, parts: 1, for: 60s}
