@@ -204,6 +204,16 @@ pub trait Cluster:
         Ok(())
     }
 
+    /// How long a machine may take from power-on until it responds. `None` if the nodes respond at once.
+    fn boot_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Whether a machine that was powered on responds again. To call this repeatedly is to wait for its boot.
+    async fn has_booted(&self, _node: &str) -> bool {
+        true
+    }
+
     /// Evicts the pods of a node, and waits for their replacements. This may take many minutes.
     ///
     /// # Errors

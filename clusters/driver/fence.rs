@@ -18,12 +18,13 @@ use recoup_model::{
     power_driver::{self, Parameter, PowerDriver, check_value},
     secrets,
     similar::similar,
+    time::Span,
     yaml::{SuiteError, decode},
 };
-use tokio::{process::Command, time::sleep};
+use tokio::{process::Command, time::{Instant, sleep}};
 
 use super::{in_path, ipmitool::Wrapper, is_program};
-use crate::{ClusterError, Poll, subprocess};
+use crate::{ClusterError, Poll, Progress, subprocess};
 
 /// The time limit of `status` and `metadata`. An agent gives up by itself after 20 s by default.
 const QUERY_LIMIT: Duration = Duration::from_secs(30);
@@ -35,6 +36,10 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(50);
 const COMMAND_DELAY: Duration = Duration::from_secs(5);
 /// The number of agents that run at the same time.
 const CONCURRENCY: usize = 8;
+/// The time between two progress messages.
+const REPORT: Duration = Duration::from_secs(10);
+/// The agents whose `off` is a cloud's request to stop a host.
+const CLOUD_AGENTS: [&str; 3] = ["fence_aws", "fence_gce", "fence_openstack"];
 /// The exit code of `status` for a host that is off.
 const OFF: i32 = 2;
 
@@ -155,12 +160,24 @@ impl FenceDriver {
         self.spec.hosts.iter().filter_map(|(name, host)| Some((name, host.controller?)))
     }
 
+    /// See [`PowerDriver::boot_timeout`].
+    pub fn boot_timeout(&self) -> Span {
+        self.spec.boot_timeout
+    }
+
+    /// A warning if the agent asks a cloud to stop a host, instead of cutting its power.
+    pub fn warning(&self) -> Option<String> {
+        let agent: &str = CLOUD_AGENTS.into_iter().find(|name| self.spec.agent.ends_with(name))?;
+        Some(format!("{agent} may shut a host down cleanly, which is a weaker test than a power cut"))
+    }
+
     /// Checks that the file has a host for each of the `nodes`, and that all of these hosts and the controllers are
     /// on. `is_unused` says whether a name belongs to another node of the cluster.
     pub async fn check_mapping(
         &self,
         nodes: &[&str],
         is_unused: impl Fn(&str) -> bool,
+        progress: Progress<'_>,
     ) -> Result<(), FenceError> {
         let mut problems: Vec<String> = Vec::new();
         let missing: Vec<&str> =
@@ -186,7 +203,12 @@ impl FenceDriver {
         if problems.is_empty() {
             let queries: Vec<_> = used.iter().map(|host| self.is_on(host)).collect();
             let mut states = stream::iter(queries).buffered(CONCURRENCY);
-            for host in &used {
+            let mut reported: Instant = Instant::now();
+            for (number, host) in used.iter().enumerate() {
+                if reported.elapsed() >= REPORT {
+                    reported = Instant::now();
+                    progress(format!("checked the power of {number} of {} hosts", used.len()));
+                }
                 // The first error ends the check, because repeated logins with a wrong password can lock an account.
                 if states.next().await.transpose()? == Some(false) {
                     problems.push(format!("the host of {host} is off; check its parameters, or power it on"));
@@ -392,7 +414,7 @@ esac
         let (driver, dir) = open("CARGO_PKG_NAME", "nodes: {worker: {plug: 1}, windows: {plug: 2}}").await;
         let driver = &driver.unwrap();
         let check = |nodes: &'static [&str]| async move {
-            driver.check_mapping(nodes, |name| name == "windows").await.map_err(|error| error.to_string())
+            driver.check_mapping(nodes, |name| name == "windows", &drop).await.map_err(|error| error.to_string())
         };
         assert_eq!(check(&["worker"]).await, Ok(()));
         let renamed = check(&["worker1"]).await.unwrap_err();
@@ -407,7 +429,7 @@ esac
     #[tokio::test]
     async fn an_error_names_the_cause_but_no_secret() {
         let (driver, _dir) = open("CARGO_PKG_NAME", "nodes: {a: {plug: denied}}").await;
-        let error = driver.unwrap().check_mapping(&["a"], |_| false).await.unwrap_err().to_string();
+        let error = driver.unwrap().check_mapping(&["a"], |_| false, &drop).await.unwrap_err().to_string();
         assert!(error.contains("login failed with password=***") && !error.contains(SECRET), "{error}");
         let unset = open("RECOUP_TEST_UNSET", "nodes: {a: {plug: 1}}").await.0.unwrap_err().to_string();
         assert!(unset.ends_with("variable RECOUP_TEST_UNSET, which is not set"), "{unset}");

@@ -303,7 +303,7 @@ pub async fn connect(
     }
     let image = Archive::workload()?;
     let name = image.name.clone();
-    let api = Arc::new(Api { lb, servers });
+    let api = Arc::new(Api { lb, servers, host: None });
     let hosts = KindHosts {
         commands: PodCommands::default(),
         processors: ProcessorMeter::new(&docker, &containers).await,

@@ -203,6 +203,14 @@ impl Cluster for KubernetesCluster {
         self.watch_heartbeats(node).await
     }
 
+    fn boot_timeout(&self) -> Option<std::time::Duration> {
+        self.power.as_ref().map(super::power::DriverPower::boot_timeout)
+    }
+
+    async fn has_booted(&self, node: &str) -> bool {
+        self.shows_life(node).await
+    }
+
     async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
         self.drivers.operate(action).await
     }

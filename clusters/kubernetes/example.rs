@@ -56,7 +56,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         fingerprint,
         skipped_nodes: Default::default(),
         configuration: Configuration::documented(33, 1),
-        api: Arc::new(Api { lb: server(api), servers: Vec::new() }),
+        api: Arc::new(Api { lb: server(api), servers: Vec::new(), host: None }),
         members: Vec::new(),
         meters: MetricsClients::default(),
         tls: None,

@@ -24,6 +24,7 @@ spec:
           node-ports, volumes, ingress]
         within: 2m
         optional: true
+        advisory: true
     - available: {of: [workloads, services, load-balancers], within: 2m, optional: true, advisory: true}
     # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
     - recovers:

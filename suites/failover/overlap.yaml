@@ -9,7 +9,7 @@ spec:
   stable: 5s
   untilReached: true
   assertions:
-    # The budget of failover/control-plane, from the worker's power-on. A worker boots within half of it.
+    # The budget of failover/control-plane, from the worker's first response. A worker rejoins within half of it.
     - available:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
           applications, rejoin]
@@ -21,6 +21,7 @@ spec:
         within: 2m
         afterStep: 2
         optional: true
+        advisory: true
     - available: {of: [workloads, services, load-balancers], within: 2m, afterStep: 2, optional: true, advisory: true}
     # See failover/control-plane.
     - recovers:

@@ -19,6 +19,7 @@ spec:
           node-ports, volumes, ingress]
         within: 90s
         optional: true
+        advisory: true
     - available: {of: [workloads, services, load-balancers], within: 90s, optional: true, advisory: true}
     # See failover/control-plane.
     - recovers:

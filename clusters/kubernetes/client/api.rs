@@ -199,6 +199,8 @@ pub struct Api {
     /// The load balancer, or the only API server.
     pub lb: Server,
     pub servers: Vec<Server>,
+    /// The host name or the IP address of `lb`, if it comes from the user's kubeconfig.
+    pub host: Option<String>,
 }
 
 impl Api {
@@ -273,10 +275,10 @@ mod tests {
     #[tokio::test]
     async fn the_servers_are_asked_in_turn() {
         let node = |name: &str| Server { endpoint: Endpoint::Node(name.into()), ..server("http://x") };
-        let api = Api { lb: server("http://lb"), servers: vec![node("a"), node("b")] };
+        let api = Api { lb: server("http://lb"), servers: vec![node("a"), node("b")], host: None };
         let asked = (0..3).map(|turn| api.in_turn(turn).endpoint.to_string());
         assert_eq!(asked.collect::<Vec<_>>(), ["a", "b", "a"]);
-        let alone = Api { lb: server("http://lb"), servers: Vec::new() };
+        let alone = Api { lb: server("http://lb"), servers: Vec::new(), host: None };
         assert_eq!(alone.in_turn(7).endpoint, Endpoint::Lb);
         assert_eq!(api.at(&Endpoint::Node("c".into())).map(drop).unwrap_err().class, FailureClass::Observer);
     }

@@ -54,6 +54,11 @@ impl NodePods {
         self.proxy.get().is_some()
     }
 
+    /// The address of the pod on a node, unless requests go through the API server.
+    pub fn direct_address(&self, node: IpAddr) -> Option<SocketAddr> {
+        (!self.is_proxied()).then(|| SocketAddr::new(node, self.port))
+    }
+
     /// Sends a GET request to the pod on the node with this address.
     pub async fn get(&self, node: IpAddr, path: &str, limit: Duration) -> Result<Bytes, Failure> {
         match self.proxy.get() {

@@ -1,6 +1,6 @@
 //! Finds the servers that the API servers call: aggregated APIs, and the webhooks without which requests fail.
 
-use recoup_model::cluster::{function::ClusterFunction, observation::Failure};
+use recoup_model::cluster::observation::Failure;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -24,13 +24,6 @@ pub enum Extension {
 }
 
 impl Extension {
-    pub fn function(&self) -> ClusterFunction {
-        match self {
-            Extension::Api(_) => ClusterFunction::AggregatedApis,
-            Extension::Admission(_) | Extension::Conversion(_) => ClusterFunction::Webhooks,
-        }
-    }
-
     /// The name in risks and streams, for example `APIService v1beta1.metrics.k8s.io`.
     pub fn object(&self) -> String {
         match self {

@@ -79,6 +79,20 @@ pub struct Container {
     pub startup_probe: Option<Box<Probe>>,
     pub liveness_probe: Option<Box<Probe>>,
     lifecycle: Lifecycle,
+    command: Election,
+    args: Election,
+}
+
+/// Whether a command line enables leader election. The words themselves are not kept, because they may be secret.
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(from = "Vec<String>")]
+struct Election(bool);
+
+impl From<Vec<String>> for Election {
+    fn from(words: Vec<String>) -> Election {
+        let mut flags = words.iter().filter(|word| word.contains("leader-elect")).peekable();
+        Election(flags.peek().is_some() && flags.all(|flag| !flag.ends_with("=false") && !flag.contains("disable")))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -208,6 +222,11 @@ impl Pod {
     pub fn workload_name(&self) -> String {
         let (_, kind, name) = self.workload();
         format!("{kind} {}/{name}", self.metadata.namespace)
+    }
+
+    /// See [`recoup_model::cluster::workloads::Workload::elects_leader`].
+    pub fn elects_leader(&self) -> bool {
+        self.spec.containers.iter().any(|container| container.command.0 || container.args.0)
     }
 
     /// Whether the pod has terminated, so that it needs no room on its node.

@@ -32,6 +32,7 @@ pub fn group<'p>(pods: impl IntoIterator<Item = &'p Pod>) -> Workloads {
             metadata.namespace == "kube-system" || spec.priority_class_name.starts_with("system-");
         workload.is_provisioner =
             spec.containers.iter().any(|container| container.name.ends_with("provisioner"));
+        workload.elects_leader = pod.elects_leader();
         workload.has_empty_dir |= pod.is_active() && pod.has_empty_dir();
         workload.pvcs.extend(pod.pvcs().cloned());
         workload

@@ -126,7 +126,7 @@ impl<'a> Subject<'a> {
         let example: &Pod = self.pods[0].object;
         let current: Vec<&Pod> = watch.pods().filter(|pod| is_sibling(pod, example)).collect();
         let mut has_progressed: bool = false;
-        for Target { object, log, blocked } in self.targets(false).filter(|pod| pod.log.gone.is_none()) {
+        for Target { object, log, blocked, .. } in self.targets(false).filter(|pod| pod.log.gone.is_none()) {
             let is_it = |pod: &&Pod| pod.metadata.uid == object.metadata.uid;
             let state: Option<&Pod> = current.iter().copied().find(is_it);
             log.was_killed |= state.or(watch.deleted.iter().find(is_it)).is_some_and(Pod::was_killed);

@@ -11,6 +11,7 @@ use recoup_model::{
 };
 
 use super::{
+    advice::against_one_place,
     nodes::{Node, amounts, toleration},
     scheduler::{World, place},
     topology,
@@ -26,7 +27,6 @@ const START: Duration = Duration::from_secs(5);
 const PER_POD: Duration = Duration::from_millis(500);
 /// The node controller taints one node in this time, with the default `--node-eviction-rate`.
 const PER_NODE: Duration = Duration::from_secs(10);
-const ADD_REPLICA: &str = "Run two or more replicas, and spread them with topologySpreadConstraints";
 const GRANT: &str = "Grant `list` on PersistentVolumes, ResourceQuotas and Services";
 
 /// What a loss does to a workload.
@@ -232,7 +232,7 @@ impl<'w> Loss<'w> {
         Ok(Outcome {
             fate: Fate::Moves(Span(waits.saturating_add(world.node_grace + START + crowding))),
             cause: format!("{placement}, and moves after its toleration of {tolerated} s"),
-            fix: ADD_REPLICA,
+            fix: against_one_place(count, pod.elects_leader()),
         })
     }
 
@@ -281,7 +281,7 @@ impl<'w> Loss<'w> {
 }
 
 const FENCE: &str =
-    "Run a second replica elsewhere, or automate the taint node.kubernetes.io/out-of-service for dead nodes";
+    "Automate the taint node.kubernetes.io/out-of-service for nodes that are off, or check whether it supports a replica elsewhere";
 const SPREAD_PLANES: &str = "Run three control plane nodes, in different zones if there are any";
 const TEST: &str = "Test it with the experiment failover/eviction";
 

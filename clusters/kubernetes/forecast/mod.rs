@@ -2,6 +2,7 @@
 //!
 //! `resources` reads the objects, `fate` follows the controllers, and `scheduler` finds a node for a replacement.
 
+pub mod advice;
 mod fate;
 mod nodes;
 mod resources;

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     time::Duration,
 };
 
@@ -18,7 +19,7 @@ use recoup_model::{
     humanize,
 };
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::{net::lookup_host, time::timeout};
 
 use super::{
     clients::{Key, clients_in_pods, config_maps_of},
@@ -95,6 +96,10 @@ pub(super) struct Facts {
     pub unready_nodes: Vec<String>,
     /// The node that holds each component's Lease.
     pub leaders: BTreeMap<String, String>,
+    /// The duration of the longest Lease in each namespace with a storage provisioner, if recoup may read it.
+    pub longest_leases: BTreeMap<String, Duration>,
+    /// The host in the kubeconfig that recoup uses, and the addresses to which it resolves.
+    pub own_server: Option<(String, Vec<IpAddr>)>,
     pub members: Vec<ListedMember>,
     pub balancer: Option<BalancerFile>,
     pub certificates: Vec<Certificate>,
@@ -159,7 +164,13 @@ impl Facts {
         facts.read_offerings(cluster).await;
         facts.read_workloads(cluster).await;
         facts.read_references(cluster).await;
+        facts.read_leases(cluster).await;
         facts.read_hosts(cluster).await;
+        if let Some(host) = &cluster.api.host
+            && let Ok(Ok(found)) = timeout(REQUEST_TIMEOUT, lookup_host((host.as_str(), 0))).await
+        {
+            facts.own_server = Some((host.clone(), found.map(|address| address.ip()).collect()));
+        }
         if cluster.members.is_empty() {
             match cluster.members_through_pod().await {
                 Ok(members) => facts.members = members,
@@ -300,6 +311,17 @@ impl Facts {
                 is_ready: true,
             });
             self.backends.insert(service, replicas.collect());
+        }
+    }
+
+    async fn read_leases(&mut self, cluster: &KubernetesCluster) {
+        let provisioners = self.workloads.values().filter(|workload| workload.is_provisioner);
+        let paths = BTreeSet::from_iter(provisioners.map(|workload| &workload.namespace)).into_iter().map(|name| {
+            (name.clone(), format!("/apis/coordination.k8s.io/v1/namespaces/{name}/leases"))
+        });
+        for (namespace, leases) in get_all(cluster, paths.collect()).await.0 {
+            let seconds = items(&leases["items"]).filter_map(|lease| lease["spec"]["leaseDurationSeconds"].as_u64());
+            self.longest_leases.extend(seconds.max().map(|seconds| (namespace, Duration::from_secs(seconds))));
         }
     }
 

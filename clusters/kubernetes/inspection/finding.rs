@@ -76,6 +76,13 @@ impl Finding {
         self
     }
 
+    /// Makes the risk [minor](Risk::minor) if there is a sentence about its `effect`.
+    pub fn minor(mut self, effect: Option<String>) -> Finding {
+        self.risk.minor = effect.is_some();
+        self.risk.evidence.extend(effect.map(|effect| format!(". {effect}")));
+        self
+    }
+
     /// Says that the finding is about these files of a node. If an earlier rule has reported all of them, the finding
     /// is dropped.
     pub fn about<'a>(mut self, node: &str, paths: impl IntoIterator<Item = &'a String>) -> Finding {

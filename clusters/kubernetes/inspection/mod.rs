@@ -18,7 +18,7 @@ mod servers;
 use recoup_model::{
     cluster::{
         accepted_risks::{AcceptedRisk, accept},
-        risk::{Inspection, Risk},
+        risk::{Inspection, Risk, SINGLE_NODE},
     },
     time::Span,
 };
@@ -53,7 +53,7 @@ pub async fn inspect(cluster: &KubernetesCluster) -> Inspection {
 /// kind's own provisioner is not a part of the configuration that a user tests with kind.
 fn accepted_on_kind() -> AcceptedRisk {
     AcceptedRisk {
-        rule: "single-node".to_owned(),
+        rule: SINGLE_NODE.to_owned(),
         object: "Deployment local-path-storage/local-path-provisioner".to_owned(),
         reason: "kind installs its storage provisioner with one replica".to_owned(),
     }

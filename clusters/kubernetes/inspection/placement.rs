@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use recoup_model::{
-    cluster::function::ClusterFunction::{self, *},
+    cluster::{forecast::Fate, function::ClusterFunction::{self, *}, workloads::WorkloadClass},
     humanize,
+    time::Span,
 };
 use serde_json::Value;
 
 use super::facts::{Facts, key};
 use crate::kubernetes::{
     discovery::extensions::Extension,
+    forecast::advice::against_one_place,
     objects::json::{items, text},
 };
 
@@ -23,6 +25,9 @@ pub(super) struct Provider {
     pub functions: Vec<ClusterFunction>,
     /// The add-ons, aggregated APIs and webhooks that need the pods.
     pub objects: Vec<String>,
+    /// Whether something other than changes to its own objects, or new volumes, needs the pods.
+    is_essential: bool,
+    supports_replicas: bool,
 }
 
 impl Provider {
@@ -40,15 +45,35 @@ impl Provider {
             [first, _, _, ..] => format!("{first} and {} more", self.titles.len() - 1),
             titles => humanize::list(titles),
         };
-        match self.nodes.len() {
-            1 => (
-                format!("The only ready pod of {what} runs {place} ({object})"),
-                "Run at least two replicas, on different nodes",
-            ),
-            _ => (
-                format!("All ready pods of {what} run {place} ({object})"),
-                "Add topologySpreadConstraints, and restart the pods",
-            ),
+        let evidence: String = match self.nodes.len() {
+            1 => format!("The only ready pod of {what} runs {place} ({object})"),
+            _ => format!("All ready pods of {what} run {place} ({object})"),
+        };
+        (evidence, against_one_place(self.nodes.len(), self.supports_replicas))
+    }
+
+    /// Says what waits without the pods, if the risk of losing them is [minor](recoup_model::cluster::risk::Risk::minor).
+    pub fn minor_effect(&self, facts: &Facts, object: &str) -> Option<String> {
+        let forecast = facts.forecasts.iter().find(|forecast| forecast.object == object && forecast.zone.is_none());
+        let moves: Option<String> = match forecast.map(|forecast| forecast.fate) {
+            Some(Fate::Moves(Span(time))) => {
+                Some(format!(", and Kubernetes moves it after about {} min", time.as_secs().div_ceil(60)))
+            }
+            _ => None,
+        };
+        let waiting = [(Webhooks, "changes to its own objects"), (Volumes, "new volumes")];
+        let waiting = waiting.iter().filter(|(function, _)| self.functions.contains(function));
+        let waiting: String = humanize::list(waiting.map(|(_, what)| what));
+        // As for any other workload, the outage of a single pod is not a failure in itself.
+        let is_single: bool =
+            facts.workloads.get(object).is_some_and(|workload| workload.class() == WorkloadClass::Single);
+        match moves {
+            _ if self.is_essential => None,
+            Some(moves) if !waiting.is_empty() => Some(format!("Only {waiting} wait{moves}")),
+            moves if waiting.is_empty() && (is_single || moves.is_some()) => {
+                Some(format!("recoup knows of no function that needs it{}", moves.unwrap_or_default()))
+            }
+            _ => None,
         }
     }
 }
@@ -56,7 +81,7 @@ impl Provider {
 /// The providers by object. A Service counts as the workload behind it, so that one cause has one entry.
 pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
     let mut all: BTreeMap<String, Provider> = BTreeMap::new();
-    let mut add = |service: &Value, title: String, functions: &[ClusterFunction], object: Option<String>| {
+    let mut add = |service: &Value, title: String, functions: &[ClusterFunction], extension: Option<&Extension>| {
         let (namespace, name) = key(service);
         let Some(pods) =
             facts.backends.get(&key(service)).filter(|pods| pods.iter().any(|pod| !pod.node.is_empty()))
@@ -71,7 +96,10 @@ pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
             .entry(owner.map_or_else(|| format!("Service {namespace}/{name}"), |(name, _)| name.clone()))
             .or_default();
         provider.nodes = pods.iter().map(|pod| pod.node.clone()).collect();
-        provider.add(Some(title), functions, object);
+        provider.add(Some(title), functions, extension.map(Extension::object));
+        provider.is_essential |= extension.is_none_or(|extension| !guards_only_own_objects(extension));
+        // The servers of DNS and of ingress traffic derive all their state from the API.
+        provider.supports_replicas |= extension.is_none() || owner.is_some_and(|(_, workload)| workload.elects_leader);
     };
     for service in &facts.dns_services {
         add(&service["metadata"], "the cluster's DNS".to_owned(), &[Dns, NewNames, NewPods], None);
@@ -80,7 +108,7 @@ pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
         add(&service["metadata"], "the ingress controller".to_owned(), &[Ingress], None);
     }
     for extension in &facts.extensions {
-        add(extension.service(), extension.title(), &functions_of(extension), Some(extension.object()));
+        add(extension.service(), extension.title(), &functions_of(extension), Some(extension));
     }
     for (object, workload) in &facts.workloads {
         if workload.is_per_node()
@@ -91,6 +119,7 @@ pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
         }
         let provider: &mut Provider = all.entry(object.clone()).or_default();
         provider.nodes = workload.ready().cloned().collect();
+        provider.supports_replicas |= workload.elects_leader;
         if workload.is_provisioner {
             provider.add(Some("a storage provisioner".to_owned()), &[Volumes], None);
         }
@@ -114,6 +143,27 @@ pub(super) fn intercepts(webhook: &Value, group: &str, resource: &str) -> bool {
     })
 }
 
+/// Whether an extension affects only custom resources.
+fn guards_only_own_objects(extension: &Extension) -> bool {
+    const BUILT_IN: [&str; 17] = [
+        "admissionregistration", "apiextensions", "apiregistration", "authentication", "authorization", "certificates",
+        "coordination", "discovery", "events", "flowcontrol.apiserver", "networking", "node", "rbac.authorization",
+        "resource", "scheduling", "storage", "storagemigration",
+    ];
+    // The group of a custom resource must have a dot.
+    let is_custom = |group: &str| {
+        group.contains('.') && !group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name))
+    };
+    match extension {
+        // Discovery is incomplete for all clients, and no namespace can be deleted.
+        Extension::Api(_) => false,
+        Extension::Conversion(_) => true,
+        Extension::Admission(webhook) => {
+            items(&webhook["rules"]).flat_map(|rule| items(&rule["apiGroups"])).map(text).all(is_custom)
+        }
+    }
+}
+
 /// The functions that fail while an extension is down.
 pub(super) fn functions_of(extension: &Extension) -> Vec<ClusterFunction> {
     const INTERCEPTED: [(&str, &str, &[ClusterFunction]); 8] = [
@@ -128,7 +178,8 @@ pub(super) fn functions_of(extension: &Extension) -> Vec<ClusterFunction> {
     ];
     match extension {
         // The namespace controller must list every kind.
-        Extension::Api(_) | Extension::Conversion(_) => vec![extension.function(), NamespaceDeletion],
+        Extension::Api(_) => vec![AggregatedApis, NamespaceDeletion],
+        Extension::Conversion(_) => vec![Webhooks],
         Extension::Admission(webhook) => {
             let blocked =
                 INTERCEPTED.iter().filter(|(group, resource, _)| intercepts(webhook, group, resource));

@@ -3,6 +3,7 @@
 //! A node that is off cannot keep the note about its own undo, so that note is a ConfigMap. It does not name the
 //! driver: only the command line selects what runs.
 
+mod boot;
 mod signs_of_life;
 
 use std::{
@@ -20,7 +21,7 @@ use recoup_model::{
         observation::{Conn, Failure},
         topology::{Node, NodeRole},
     },
-    power_driver::is_host_name,
+    power_driver::{BOOT_TIMEOUT, is_host_name},
     time::Span,
 };
 use serde_json::{Value, json};
@@ -55,6 +56,8 @@ pub struct DriverPower {
     fence: Option<Arc<FenceDriver>>,
     /// The nodes that should be off, each with the time at which the driver confirmed that.
     off_since: Mutex<BTreeMap<String, Instant>>,
+    /// What recoup saw of each node while it was off.
+    while_off: Mutex<BTreeMap<String, boot::Signs>>,
 }
 
 fn name_of_note(id: &str) -> String {
@@ -72,6 +75,7 @@ impl DriverPower {
             lb: lb.clone(),
             noted: Mutex::default(),
             off_since: Mutex::default(),
+            while_off: Mutex::default(),
         }))
     }
 
@@ -84,11 +88,21 @@ impl DriverPower {
     ) -> Result<(), ClusterError> {
         let Some(fence) = &self.fence else { return Ok(()) };
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        fence.check_mapping(&names, |name| skipped.has(name)).await?;
+        fence.check_mapping(&names, |name| skipped.has(name), progress).await?;
         progress(
             "checked the driver file: each node has its own host, and the agent reports it as on".to_owned(),
         );
         Ok(())
+    }
+
+    /// See [`crate::Cluster::boot_timeout`].
+    pub fn boot_timeout(&self) -> Duration {
+        self.fence.as_ref().map_or(BOOT_TIMEOUT, |fence| fence.boot_timeout()).0
+    }
+
+    /// A warning if the driver may not cut the power.
+    pub fn warning(&self) -> Option<String> {
+        self.fence.as_ref()?.warning()
     }
 
     /// Whether the driver can also shut a node down cleanly.
@@ -148,6 +162,7 @@ impl DriverPower {
         let report = switch(&self.drivers, &self.driver, operation, node, command).await;
         if command == DriverCommand::Inject && report.is_ok() {
             self.off_since().insert(node.to_owned(), Instant::now());
+            self.while_off().remove(node);
         }
         Some(report)
     }

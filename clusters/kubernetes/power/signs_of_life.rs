@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::coordination::v1::Lease;
 use tokio::time::sleep;
 
 use super::DriverPower;
@@ -50,15 +49,16 @@ impl KubernetesCluster {
 
     /// See [`crate::Cluster::watch_power_off`].
     pub async fn watch_heartbeats(&self, node: &str) -> Result<(), ClusterError> {
-        let Some(power) = self.power.as_ref().filter(|power| power.api_server_of(node).is_none()) else {
+        let Some(power) = &self.power else { return Ok(()) };
+        // The wait for the boot needs to know what a machine that is off looks like.
+        self.kernel_responds(power, node).await;
+        if power.api_server_of(node).is_some() {
             return Ok(());
-        };
-        let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
+        }
         let mut first = None;
         while let Some(off_for) = power.off_for(node) {
             if off_for >= SHUTDOWN
-                && let Ok(lease) = self.api.lb.read::<Lease>(&path, PERIOD * 2).await
-                && let Some(renewed) = lease.spec.and_then(|spec| spec.renew_time)
+                && let Some(renewed) = self.last_heartbeat(node).await
                 && *first.get_or_insert_with(|| renewed.clone()) != renewed
                 && power.off_for(node).is_some()
             {
@@ -81,8 +81,8 @@ mod tests {
     use super::*;
     use crate::{driver::Drivers, kubernetes::example, subprocess::write_program};
 
-    /// Watches a node that has been off for some time, and whose Lease advances by `step` seconds with each read.
-    async fn watch(step: u32) -> Option<Result<(), ClusterError>> {
+    /// A cluster with a driver, whose Leases advance by `step` seconds with each read.
+    async fn cluster(step: u32) -> (KubernetesCluster, MockServer) {
         let api = MockServer::start().await;
         let second = AtomicU32::new(0);
         let lease = move |_: &Request| {
@@ -96,16 +96,31 @@ mod tests {
         drivers.allow(&dir.path().join("driver")).unwrap();
         let mut cluster = example::cluster(&api.uri(), false);
         let power = DriverPower::find(&drivers, &cluster.api.lb).await.unwrap().unwrap();
-        power.off_since().insert("c-worker".to_owned(), Instant::now() - SHUTDOWN);
+        power.off_since().insert("unreachable".to_owned(), Instant::now() - SHUTDOWN);
         cluster.power = Some(power);
+        (cluster, api)
+    }
+
+    #[tokio::test]
+    async fn only_a_new_heartbeat_shows_that_an_unreachable_machine_has_booted() {
+        for (step, expected) in [(0, false), (10, true)] {
+            let (cluster, _api) = cluster(step).await;
+            assert!(!cluster.shows_life("unreachable").await);
+            assert_eq!(cluster.shows_life("unreachable").await, expected);
+        }
+    }
+
+    /// Watches a node that has been off for some time.
+    async fn watch(step: u32) -> Option<Result<(), ClusterError>> {
+        let (cluster, _api) = cluster(step).await;
         let limit = Duration::from_secs(if step == 0 { 1 } else { 30 });
-        timeout(limit, cluster.watch_heartbeats("c-worker")).await.ok()
+        timeout(limit, cluster.watch_heartbeats("unreachable")).await.ok()
     }
 
     #[tokio::test]
     async fn a_heartbeat_of_a_node_that_should_be_off_shows_a_wrong_host() {
         let error = watch(10).await.unwrap().unwrap_err().to_string();
-        assert!(error.starts_with("c-worker kept sending heartbeats"), "{error}");
+        assert!(error.starts_with("unreachable kept sending heartbeats"), "{error}");
         assert!(watch(0).await.is_none(), "a silent node is watched until it is powered on");
     }
 }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{Node, Pod},
+    api::core::v1::{Node, Pod, PodSpec},
 };
 use recoup_model::cluster::observation::Conn;
 use recoup_node::WORKLOAD_PROGRAM;
@@ -36,8 +36,8 @@ use crate::{
 pub const LABEL: &str = "recoup.dev/binary";
 /// The mount point of the ConfigMaps in each container.
 const FOLDER: &str = "/recoup-binary";
-/// The size of a part. The API server limits a ConfigMap to 1 MiB.
-const PART_BYTES: usize = 1 << 20;
+/// The size of a part. In base64, it stays below 1 MiB, which is the default limit of nginx in front of an API server.
+const PART_BYTES: usize = 760 << 10;
 /// The loader reads the parts `a` to `z`.
 const MAX_PARTS: usize = 26;
 /// The timeout for uploading one part.
@@ -52,7 +52,7 @@ pub enum DeliveryError {
     Architecture { nodes: String, loader: &'static str },
     #[error("this build of recoup has no loader that fits into a ConfigMap")]
     NoLoader,
-    #[error("recoup's binary for the nodes is unreadable, or larger than {MAX_PARTS} MiB")]
+    #[error("recoup's binary for the nodes is unreadable, or too large for {MAX_PARTS} ConfigMaps")]
     Binary,
     #[error("recoup found no image that every node has")]
     NoImage,
@@ -133,8 +133,14 @@ pub async fn find_common_image(lb: &Server, nodes: &[Node]) -> Result<String, De
     if let Some(image) = pause_image(nodes) {
         return Ok(image);
     }
-    let pods: Vec<Pod> = lb.list(pods_in("kube-system"), REQUEST_TIMEOUT).await.unwrap_or_default();
-    daemon_image(nodes, &pods).ok_or(DeliveryError::NoImage)
+    // Only the pods of DaemonSets have this label. Some distributions run none in kube-system.
+    for path in [pods_in("kube-system"), "/api/v1/pods?labelSelector=pod-template-generation".to_owned()] {
+        let pods: Vec<Pod> = lb.list(path, REQUEST_TIMEOUT).await.unwrap_or_default();
+        if let Some(image) = daemon_image(nodes, &pods) {
+            return Ok(image);
+        }
+    }
+    Err(DeliveryError::NoImage)
 }
 
 /// The image of the pod sandboxes. It is small, so a node with many images does not list it.
@@ -166,8 +172,9 @@ fn daemon_image(nodes: &[Node], pods: &[Pod]) -> Option<String> {
         .iter()
         .filter(|pod| pod.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Running"))
     {
-        let spec =
-            pod.spec.iter().filter(|spec| spec.image_pull_secrets.as_deref().unwrap_or_default().is_empty());
+        // OpenShift gives every pod such a Secret for its internal registry.
+        let is_public = |spec: &&PodSpec| spec.image_pull_secrets.iter().flatten().all(|secret| secret.name.contains("-dockercfg-"));
+        let spec = pod.spec.iter().filter(is_public);
         for image in spec.flat_map(|spec| &spec.containers).filter_map(|container| container.image.as_ref()) {
             users.entry(image).or_default().extend(node_of(pod));
         }

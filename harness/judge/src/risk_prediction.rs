@@ -1,4 +1,7 @@
-//! Decides whether a risk predicts an outage: its event must have happened, and it must name the function.
+//! Decides whether a risk predicts an outage: its event must have happened, it must name the function, and the
+//! outage must fit it in node, time and error.
+
+use std::time::Duration;
 
 use recoup_model::{
     cluster::{
@@ -17,6 +20,9 @@ use crate::analysis::{
     timeline::Timeline,
 };
 
+/// A failure that the loss of a node causes by itself begins within this time, in which the node becomes NotReady.
+const ONSET: Duration = Duration::from_secs(60);
+
 /// The outage of one stream of a function.
 #[derive(Clone)]
 pub(crate) struct StreamOutage {
@@ -30,6 +36,46 @@ pub(crate) struct StreamOutage {
     pub from: Offset,
     pub duration: Span,
     pub recovered: bool,
+    /// When the first and the last failed attempt were sent. `None` if no stream has shown the outage.
+    pub failing: Option<(Offset, Offset)>,
+    /// The webhooks and aggregated APIs that the stream's error names, unless the stream tests one itself.
+    pub blamed: Vec<String>,
+    /// Whether the assertion only reports the outage of a minor risk.
+    pub is_advisory: bool,
+}
+
+impl StreamOutage {
+    /// An outage that lasts for the entire phase, and that something other than a stream has shown.
+    pub fn throughout(function: ClusterFunction, phase: OutagePhase, from: Offset, to: Offset) -> StreamOutage {
+        StreamOutage {
+            function,
+            phase,
+            node: None,
+            object: None,
+            from,
+            duration: Span(to.since(from)),
+            recovered: false,
+            failing: None,
+            blamed: Vec::new(),
+            is_advisory: false,
+        }
+    }
+}
+
+/// The tested webhooks and aggregated APIs that an error of an API server or of a controller names.
+pub(crate) fn named_in(timeline: &Timeline, error: &str) -> Vec<String> {
+    let mention = |object: &str| {
+        Some(match object.split_once(' ')? {
+            ("Webhook", name) => format!("webhook \"{name}\""),
+            ("APIService", name) => name.split_once('.').map(|(version, group)| format!("{group}/{version}"))?,
+            ("ConversionWebhook", name) => {
+                name.split_once('/').map(|(namespace, service)| format!("//{service}.{namespace}.svc"))?
+            }
+            _ => return None,
+        })
+    };
+    let objects = timeline.plan.discovery.offerings.iter().map(|(_, object)| object);
+    objects.filter(|object| mention(object).is_some_and(|words| error.contains(&words))).cloned().collect()
 }
 
 /// The nodes on which the experiment has caused the risk's event.
@@ -99,13 +145,28 @@ pub(crate) fn predicts(risk: &Risk, nodes: &[&String], outage: &StreamOutage) ->
         }
         _ => is_listed,
     };
-    is_predicted && !nodes.is_empty() && applies_in(risk, outage.phase)
+    let fits_error: bool =
+        outage.blamed.is_empty() || outage.blamed.iter().any(|object| risk.affects.contains(object));
+    let is_of_loss: bool = matches!(risk.trigger, RiskTrigger::NodeLoss(_) | RiskTrigger::ApiServerLoss(_));
+    let fits_time: bool = !is_of_loss || outage.failing.is_none_or(|(first, _)| first <= outage.from.plus(ONSET));
+    is_predicted && fits_error && fits_time && !nodes.is_empty() && applies_in(risk, outage.phase)
 }
 
-/// The accepted risk that predicts the outage.
+/// Whether the outage, if the risk predicts it, is only reported.
+pub(crate) fn tolerates(timeline: &Timeline, risk: &Risk, outage: &StreamOutage) -> bool {
+    risk.accepted.is_some() || risk.minor && outage.is_advisory && !timeline.plan.state.strict
+}
+
+/// The risk that predicts the outage and [tolerates] it.
 pub(crate) fn accepting<'t>(timeline: &'t Timeline, outage: &StreamOutage) -> Option<&'t Risk> {
-    let mut accepted = timeline.plan.risks.iter().filter(|risk| risk.accepted.is_some());
-    accepted.find(|risk| predicts(risk, &triggered_on(risk, timeline), outage))
+    let mut tolerant = timeline.plan.risks.iter().filter(|risk| tolerates(timeline, risk, outage));
+    tolerant.find(|risk| predicts(risk, &triggered_on(risk, timeline), outage))
+}
+
+/// Whether the user has accepted that a workload depends on a node that the experiment has taken away.
+pub(crate) fn is_accepted(timeline: &Timeline, workload: &str) -> bool {
+    let mut own = timeline.plan.risks.iter().filter(|risk| risk.follows_pods() && risk.object == workload);
+    own.any(|risk| risk.accepted.is_some() && !triggered_on(risk, timeline).is_empty())
 }
 
 /// The forecast for a workload, if the experiment has taken one of its nodes away.

@@ -22,11 +22,14 @@ use recoup_model::{
 use crate::{
     analysis::{leftovers::boot_changes, timeline::Timeline},
     availability,
-    risk_prediction::{StreamOutage, applies_in, predicts, triggered_on},
+    risk_prediction::{StreamOutage, applies_in, predicts, tolerates, triggered_on},
 };
 
 /// The precision of a workload's outage.
 const SAMPLING: Duration = Duration::from_secs(5);
+
+/// The longest time between the failures of a cause and those of its consequence.
+const LAG: Duration = Duration::from_secs(30);
 
 /// The outages that have failed the experiment, and those that are accepted.
 fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> {
@@ -38,7 +41,6 @@ fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> 
         })
         .collect();
     // Other conditions also show that a function has failed.
-    let duration = Span(timeline.ended().since(timeline.baseline_end()));
     for topic in result.failures().into_iter().filter(|_| has_failed) {
         let (function, phase) = match topic.kind {
             ReasonKind::Gap if topic.subject.starts_with("workload/service/") => {
@@ -48,15 +50,7 @@ fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> 
             _ => continue,
         };
         if !all.iter().any(|known| known.phase == phase) {
-            all.push(StreamOutage {
-                function,
-                phase,
-                node: None,
-                object: None,
-                from: timeline.baseline_end(),
-                duration,
-                recovered: false,
-            });
+            all.push(StreamOutage::throughout(function, phase, timeline.baseline_end(), timeline.ended()));
         }
     }
     all
@@ -125,9 +119,15 @@ fn follows(outage: &StreamOutage, cause: &StreamOutage) -> bool {
         (Rejoin, Heartbeats | InClusterApi | PodNetwork) => outage.node == cause.node,
         _ => false,
     };
-    continues
-        || is_at_boot && prevents_start
-        || outage.function.depends_on(cause.function) && outage.phase >= cause.phase
+    let is_possible: bool = match &outage.blamed[..] {
+        [] => is_at_boot && prevents_start || outage.function.depends_on(cause.function),
+        blamed => cause.object.as_ref().is_some_and(|object| blamed.contains(object)),
+    };
+    let fits_time: bool = outage.phase != cause.phase
+        || outage.failing.zip(cause.failing).is_none_or(|((first, last), (began, ended))| {
+            first <= ended.plus(LAG) && began <= last.plus(LAG)
+        });
+    continues || is_possible && fits_time && outage.phase >= cause.phase
 }
 
 /// Marks the direct and indirect consequences of the marked outages.
@@ -150,15 +150,18 @@ fn attribute(timeline: &Timeline, result: &ExperimentResult) -> Vec<(Risk, Vec<S
         candidates(timeline).into_iter().map(|risk| (risk, Vec::new())).collect();
     // Each round explains what the earlier ones have left, so that a speculative risk does not claim the outage of
     // another risk, or a consequence of it.
-    let round_of =
-        |risk: &Risk| if risk.accepted.is_some() { 0 } else { 1 + u8::from(risk.is_speculative()) };
     for round in 0..=2 {
         let mut is_explained: Vec<bool> = vec![false; open.len()];
-        for (risk, caused) in risks.iter_mut().filter(|(risk, _)| round_of(risk) == round) {
+        for (risk, caused) in &mut risks {
             let nodes: Vec<&String> = triggered_on(risk, timeline);
-            let mut own: Vec<bool> = open.iter().map(|outage| predicts(risk, &nodes, outage)).collect();
-            // An accepted risk excuses only what it predicts.
-            if risk.accepted.is_none() {
+            let is_due = |outage: &StreamOutage| match round {
+                0 => tolerates(timeline, risk, outage),
+                _ => round == 1 + u8::from(risk.is_speculative()),
+            };
+            let mut own: Vec<bool> =
+                open.iter().map(|outage| is_due(outage) && predicts(risk, &nodes, outage)).collect();
+            // A risk excuses only what it predicts.
+            if round > 0 {
                 add_consequences(&open, &mut own);
             }
             for ((outage, is_own), is_explained) in open.iter().zip(own).zip(&mut is_explained) {
@@ -184,7 +187,7 @@ pub(crate) fn causes(timeline: &Timeline, result: &ExperimentResult) -> Vec<Sugg
     }
     let confirmed = attribute(timeline, result)
         .into_iter()
-        .filter(|(risk, caused)| risk.accepted.is_none() && !caused.is_empty());
+        .filter(|(risk, caused)| caused.iter().any(|outage| !tolerates(timeline, risk, outage)));
     let fix = |(risk, _): (Risk, Vec<StreamOutage>)| SuggestedFix {
         outage: risk.evidence,
         setting: risk.fix,
@@ -237,6 +240,7 @@ fn of_forecast(
         phase: OutagePhase::DuringFault,
         duration: duration.min(Span(undo.since(from))),
         recovered: from.plus(duration.0 + SAMPLING) < undo,
+        tolerated: false,
     });
     let outages = outage.filter(|outage| !outage.recovered || matches!(fate, Fate::Moves(_) | Fate::Unknown));
     Some(RiskResult {
@@ -264,6 +268,7 @@ fn of_drain(
             phase: OutagePhase::DuringFault,
             duration: drain.duration,
             recovered: false,
+            tolerated: false,
         });
     } else if !drain.completed {
         tested.undecided = Some(format!("the drain of {} hung for another reason", drain.node));
@@ -296,8 +301,9 @@ pub(crate) fn results(
             (outage.phase, outage.function, outage.recovered, std::cmp::Reverse(outage.duration))
         });
         caused.dedup_by_key(|outage| (outage.phase, outage.function));
-        let outages = caused.iter().map(|&StreamOutage { function, phase, duration, recovered, .. }| {
-            FunctionOutage { experiment: result.id.clone(), function, phase, duration, recovered }
+        let outages = caused.iter().map(|outage @ &StreamOutage { function, phase, duration, recovered, .. }| {
+            let tolerated: bool = tolerates(timeline, &risk, outage);
+            FunctionOutage { experiment: result.id.clone(), function, phase, duration, recovered, tolerated }
         });
         let mut tested = RiskResult { outages: outages.collect(), ..RiskResult::untested(&risk, cluster) };
         match if caused.is_empty() { was_measured(&risk, timeline, result) } else { Ok(()) } {

@@ -10,9 +10,12 @@ use serde::{Deserialize, de::IgnoredAny};
 use crate::{
     credentials::is_secret_name,
     similar::similar,
+    time::Span,
     yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
 
+/// The default of `bootTimeout`. A physical server can need twelve minutes.
+pub const BOOT_TIMEOUT: Span = Span::seconds(900);
 /// The port of a controller's API server, unless its `address` has another one.
 const API_PORT: u16 = 6443;
 /// Parameters that select what an agent does. recoup sets the action itself.
@@ -55,6 +58,8 @@ pub struct PowerDriver {
     pub agent: String,
     /// The nodes and the controllers, by name.
     pub hosts: BTreeMap<String, Host>,
+    /// How long a host may take from power-on until it responds.
+    pub boot_timeout: Span,
 }
 
 type Entries = BTreeMap<String, Entry>;
@@ -88,6 +93,7 @@ struct PowerDriverFile {
     nodes: BTreeMap<String, Entries>,
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     controllers: BTreeMap<String, Controller>,
+    boot_timeout: Option<Span>,
 }
 
 #[derive(Deserialize)]
@@ -146,8 +152,11 @@ pub fn load(file: &str, text: &str, supported: Option<&[String]>) -> Result<Powe
         );
         hosts.insert(name.clone(), host);
     }
+    let boot_timeout: Span = parsed.boot_timeout.unwrap_or(BOOT_TIMEOUT);
+    let is_sensible: bool = (Span::seconds(10)..=Span::seconds(7200)).contains(&boot_timeout);
+    reader.found.reject_if(!is_sensible, "bootTimeout", "must be between 10s and 2h");
     SuiteError::check(reader.found.into_problems())?;
-    Ok(PowerDriver { agent: parsed.agent, hosts })
+    Ok(PowerDriver { agent: parsed.agent, hosts, boot_timeout })
 }
 
 /// Whether a parameter holds a secret.

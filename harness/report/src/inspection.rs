@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
-    cluster::risk::{Inspection, RiskTrigger},
+    cluster::risk::{Inspection, Risk, RiskTrigger},
     humanize::count,
     result::{
         RunResult,
         coverage::{RiskResult, RiskStatus},
     },
+    trials::repetition::group,
 };
 
 use crate::{
@@ -20,6 +21,8 @@ use crate::{
 
 const TITLE: &str = "Inspection of the configuration";
 const WIDTH: usize = 120;
+/// The number of risks of one rule that `recoup plan` prints.
+const LISTED: usize = 8;
 
 /// The status of a risk, with its outages or the reason.
 fn status(result: &RiskResult) -> String {
@@ -76,12 +79,22 @@ pub fn inspection_lines(inspection: &Inspection) -> Vec<String> {
 }
 
 /// An inspection without a run: each risk with its hypothesis, except for the [forecasts](crate::forecast_text).
-pub fn inspection_text(inspection: &Inspection) -> String {
+/// Unless it `lists_all`, it has only the first risks of each rule.
+pub fn inspection_text(inspection: &Inspection, lists_all: bool) -> String {
     let mut lines: Vec<String> = inspection_lines(inspection);
-    let risks = inspection.risks.iter().filter(|risk| !risk.is_forecast()).map(|risk| {
+    let limit: usize = if lists_all { usize::MAX } else { LISTED };
+    let describe = |risk: &Risk| {
         let hypothesis: String =
             risk.hypothesis().map(|text| format!("Hypothesis: {text}. ")).unwrap_or_default();
-        format!("risk: {risk}\n{}", wrap_at(&(hypothesis + &identity(risk)), "      ", WIDTH).trim_end())
+        let label: &str = if risk.minor { "minor risk" } else { "risk" };
+        format!("{label}: {risk}\n{}", wrap_at(&(hypothesis + &identity(risk)), "      ", WIDTH).trim_end())
+    };
+    let mut shown: Vec<&Risk> = inspection.risks.iter().filter(|risk| !risk.is_forecast()).collect();
+    shown.sort_by_key(|risk| risk.minor);
+    let risks = group(shown.into_iter().map(|risk| (&risk.rule, risk))).into_iter().flat_map(|(rule, own)| {
+        let more: Option<String> = (own.len() > limit)
+            .then(|| format!("and {} more of the rule {rule}; --verbose lists all", own.len() - limit));
+        own.into_iter().take(limit).map(describe).chain(more)
     });
     lines.splice(1..1, risks);
     lines.join("\n") + "\n\n"
@@ -149,7 +162,7 @@ pub(crate) fn junit(run: &RunResult) -> Option<TestSuite> {
         let mut status: TestCaseStatus = match (result.status, &risk.accepted) {
             (RiskStatus::NotConfirmed, _) => TestCaseStatus::success(),
             // The outage of a workload fails its experiment, if it fails anything.
-            (RiskStatus::Confirmed, None) if !risk.is_of_workload() => {
+            (RiskStatus::Confirmed, None) if !risk.is_of_workload() && !result.is_tolerated() => {
                 TestCaseStatus::non_success(NonSuccessKind::Failure)
             }
             _ => TestCaseStatus::skipped(),

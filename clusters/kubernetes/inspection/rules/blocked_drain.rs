@@ -32,7 +32,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
             ),
             None => (
                 "allows no disruption, although all its pods are ready".to_owned(),
-                "Add a replica, or set maxUnavailable: 1",
+                "Set maxUnavailable: 1",
             ),
         };
         found.push(Finding::new(

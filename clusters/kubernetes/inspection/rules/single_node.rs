@@ -1,5 +1,7 @@
 //! Something that the cluster needs runs on only one node.
 
+use recoup_model::cluster::risk::SINGLE_NODE;
+
 use super::prelude::*;
 use crate::kubernetes::inspection::{
     host::host_of,
@@ -7,7 +9,7 @@ use crate::kubernetes::inspection::{
 };
 
 pub(super) const RULE: RiskRule = RiskRule {
-    name: "single-node",
+    name: SINGLE_NODE,
     example: "All pods of DNS, an add-on, an aggregated API or a mandatory webhook share a node, or the cluster has one control plane node.",
     is_speculative: false,
     compares_nodes: false,
@@ -33,7 +35,8 @@ fn check(facts: &Facts) -> Vec<Finding> {
         {
             let (evidence, fix) = provider.describe(&object, &format!("on {node}"));
             let trigger = RiskTrigger::NodeLoss(provider.functions.clone());
-            found.push(Finding::new(object, trigger, [node], evidence, fix).affects(provider.objects));
+            let effect: Option<String> = provider.minor_effect(facts, &object);
+            found.push(Finding::new(object, trigger, [node], evidence, fix).affects(provider.objects).minor(effect));
         }
     }
     for (extension, webhook) in facts.admission_webhooks() {
@@ -48,7 +51,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
             );
             let (trigger, fix) = (
                 RiskTrigger::NodeLoss(functions_of(extension)),
-                "Use a Service with replicas on several nodes",
+                "Check whether its server can run on several nodes, behind a Service",
             );
             found.push(
                 Finding::new(extension.object(), trigger, [&node.name], evidence, fix)
@@ -76,10 +79,10 @@ fn check(facts: &Facts) -> Vec<Finding> {
 mod tests {
     use crate::kubernetes::inspection::example::*;
     use crate::kubernetes::{
-        discovery::{extensions::Extension, workloads::example},
+        discovery::{extensions::Extension, workloads::{example, group}},
         inspection::find_risks,
     };
-    use recoup_model::cluster::function::ClusterFunction::*;
+    use recoup_model::{cluster::{forecast::{Fate, Forecast}, function::ClusterFunction::*}, time::Span};
     use serde_json::json;
 
     #[test]
@@ -111,6 +114,40 @@ mod tests {
         };
         assert_eq!(predicted("cert-manager.io"), [Webhooks]);
         assert_eq!(predicted("apps"), [Webhooks, Controllers]);
+    }
+
+    #[test]
+    fn a_risk_is_minor_if_only_custom_resources_wait_and_the_pod_moves() {
+        let moves = Fate::Moves(Span::seconds(355));
+        for (group, fate, expected) in [
+            ("metallb.io", moves, true),
+            ("gateway.networking.k8s.io", moves, true),
+            ("metallb.io", Fate::UntilReturn, false),
+            ("networking.k8s.io", moves, false),
+            ("batch", moves, false),
+            ("*", moves, false),
+        ] {
+            let mut facts = with_webhook(group, "*/*", json!({"a": 1}), &["cp3"]);
+            let object = find_risks(&facts)[0].object.clone();
+            let (cause, fix) = Default::default();
+            facts.forecasts = vec![Forecast { object, fate, nodes: Vec::new(), zone: None, cause, fix }];
+            assert_eq!(find_risks(&facts)[0].minor, expected, "{group} {fate:?}");
+        }
+    }
+
+    #[test]
+    fn an_add_on_gets_the_advice_to_add_a_replica_only_if_it_elects_a_leader() {
+        for (flag, expected) in [("--port=1", "Check"), ("--leader-elect=false", "Check"), ("--leader-elect", "Run two")] {
+            let pod = json!({
+                "metadata": {"namespace": "kube-system", "name": "a", "ownerReferences": [{"kind": "ReplicaSet", "name": "a", "controller": true}]},
+                "spec": {"nodeName": "cp2", "containers": [{"args": [flag]}]},
+                "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+            });
+            let mut facts = cluster("", "");
+            facts.workloads = group([&serde_json::from_value(pod).unwrap()]);
+            let [risk] = &find_risks(&facts)[..] else { panic!("{}", risks(&facts)) };
+            assert!(risk.minor && risk.fix.starts_with(expected), "{flag}: {risk}");
+        }
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use recoup_model::cluster::topology::{Node, NodeRole};
+
 use super::prelude::*;
 use crate::kubernetes::settings::node::parse_duration;
 
@@ -41,20 +43,61 @@ fn check(facts: &Facts) -> Vec<Finding> {
             let evidence = format!(
                 "{component} on {NODES} has --{flag}={value}, which delays the reaction to a lost node"
             );
-            let (trigger, nodes) =
-                (RiskTrigger::NodeLoss(functions.to_vec()), facts.nodes.iter().map(|node| &node.name));
+            // A standby waits for the duration that the lost leader has written into the Lease.
+            let matters = |other: &&Node| match flag {
+                "leader-elect-lease-duration" => other.name == node.name,
+                "election-timeout" => other.role == NodeRole::ControlPlane,
+                _ => true,
+            };
+            let nodes = facts.nodes.iter().filter(matters).map(|node| &node.name);
+            let trigger = RiskTrigger::NodeLoss(functions.to_vec());
             found.push(
                 Finding::new(component, trigger, nodes, evidence, "Use a value near the default")
                     .on(&node.name),
             );
         }
     }
+    found.extend(of_provisioners(facts));
     found
+}
+
+/// A standby of a storage provisioner takes over only when the leader's Lease has expired.
+fn of_provisioners(facts: &Facts) -> impl Iterator<Item = Finding> {
+    facts.workloads.iter().filter_map(|(object, workload)| {
+        let lease: Duration = *facts.longest_leases.get(&workload.namespace)?;
+        (workload.is_provisioner && workload.ready_nodes().len() > 1 && lease > LONGEST_TIMER).then(|| {
+            let evidence: String = format!(
+                "A Lease in the namespace of {object} lasts {} s, which may delay the takeover of its standby",
+                lease.as_secs()
+            );
+            let trigger = RiskTrigger::NodeLoss(vec![ClusterFunction::Volumes]);
+            let fix: &str = "Check whether its documentation allows a shorter Lease";
+            Finding::new(object, trigger, workload.ready_nodes(), evidence, fix)
+                .minor(Some("Only new volumes wait".to_owned()))
+        })
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::kubernetes::inspection::example::*;
+    use crate::kubernetes::{discovery::workloads::example, inspection::example::*};
+
+    #[test]
+    fn a_long_lease_matters_only_on_its_own_node() {
+        let long = "@@ process kube-scheduler\n100\n--leader-elect-lease-duration=5m";
+        let usual = "@@ process kube-scheduler\n100";
+        assert_eq!(risks(&cluster_with(&[usual, long, usual])), "slow-failover cp2");
+    }
+
+    #[test]
+    fn the_lease_of_a_replicated_provisioner_is_a_risk_that_users_can_accept() {
+        let mut facts = cluster("", "");
+        facts.workloads = example(&["ceph ReplicaSet csi-provisioner-abc cp1", "ceph ReplicaSet csi-provisioner-abc cp2"]);
+        for (seconds, expected) in [(15, ""), (137, "slow-failover cp1 cp2")] {
+            facts.longest_leases.insert("ceph".into(), std::time::Duration::from_secs(seconds));
+            assert_eq!(risks(&facts), expected);
+        }
+    }
 
     #[test]
     fn a_standby_must_take_over_in_time() {

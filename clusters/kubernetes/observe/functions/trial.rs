@@ -13,6 +13,7 @@ use recoup_model::{
         discovery::{FunctionGap, GapState},
         function::ClusterFunction,
         observation::{Failure, FailureClass, Observation, Observed},
+        topology::NodeRole,
     },
     probes::Stream,
 };
@@ -79,7 +80,15 @@ impl KubernetesCluster {
         let results = streams.iter().zip(join_all(trials).await);
         let failed = results.filter_map(|(Stream { observation, .. }, result)| {
             let (function, subject) = observation.tested_function()?;
-            Some((observation.clone(), gap(function, subject, &result.err()?)))
+            let mut gap: FunctionGap = gap(function, subject, &result.err()?);
+            // A managed service, such as EKS, may run no signer for client certificates.
+            if (function, gap.state) == (ClusterFunction::CertificateSigning, GapState::Broken)
+                && self.fingerprint.hosts_with_role(NodeRole::ControlPlane).next().is_none()
+                && self.observer.outcomes.known(observation).is_some()
+            {
+                (gap.state, gap.why) = (GapState::Absent, "the provider signs no client certificates".to_owned());
+            }
+            Some((observation.clone(), gap))
         });
         failed.collect()
     }

@@ -58,6 +58,11 @@ impl Narrator {
         }
     }
 
+    /// Advances the clock in a time without records.
+    pub fn advance(&mut self, now: Offset) {
+        self.now = now;
+    }
+
     pub fn status(&self) -> Status {
         let out = self
             .outages
@@ -154,7 +159,7 @@ impl Narrator {
             Event::ExperimentFinished { result } => {
                 let mut lines = self.end_outages();
                 self.plan = None;
-                self.phase = None;
+                (self.phase, self.activity) = (None, None);
                 let mark = if result.simulated { " (SIMULATED)" } else { "" };
                 let trial = self.trial(&result.id, result.trial);
                 lines.push(format!("{}{trial}: {}{mark}", result.id, result.verdict));

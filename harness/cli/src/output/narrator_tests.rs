@@ -182,4 +182,11 @@ fn a_log_says_what_a_long_wait_is_for() {
     let line = reminder(false, 16).unwrap();
     assert!(line.contains("| rebooting worker | failing: api/write/lb/reused"), "{line}");
     assert_eq!((reminder(false, 5), reminder(true, 16)), (None, None));
+
+    // No bars are shown between experiments.
+    let (mut overview, idle, silence) = (Overview::new(true), Narrator::default(), Duration::from_secs(16));
+    overview.select(&Event::Note { message: String::new() }, &idle, Vec::new());
+    assert_eq!(overview.reminder(&idle, silence).unwrap(), "... preparing the cluster");
+    overview.select(&Event::RunFinished { interrupted: false }, &idle, Vec::new());
+    assert_eq!(overview.reminder(&idle, silence), None);
 }

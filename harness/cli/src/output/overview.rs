@@ -8,9 +8,9 @@ use recoup_model::{
     result::{Reason, Verdict},
 };
 
-use crate::output::{bars::Status, narrator::Narrator};
+use crate::output::narrator::Narrator;
 
-/// The longest time without a line during an experiment, unless bars show the progress.
+/// The longest time without a line, unless bars show the progress.
 const SILENCE: Duration = Duration::from_secs(15);
 
 /// Chooses the lines of a run's progress.
@@ -18,6 +18,8 @@ const SILENCE: Duration = Duration::from_secs(15);
 pub struct Overview {
     /// Bars show the current experiment, so its line can wait for the verdict.
     has_bars: bool,
+    /// The run has started, and has not finished.
+    is_active: bool,
     /// An experiment is between its start and its result.
     running: bool,
     /// The experiment has no faults, so all its progress is shown.
@@ -35,15 +37,16 @@ impl Overview {
         Overview { has_bars, ..Overview::default() }
     }
 
-    /// The line that stands in for the bars after this time without one.
+    /// The line that ends this time without one. During an experiment, bars replace it.
     pub fn reminder(&self, narrator: &Narrator, silence: Duration) -> Option<String> {
-        let is_due: bool = silence >= SILENCE && self.running && !self.has_bars && !self.observing;
-        let status: Status = is_due.then(|| narrator.status())?;
-        Some(status.text()).filter(|text| !text.is_empty()).map(|text| format!("... {text}"))
+        let is_due: bool = silence >= SILENCE && self.is_active && !(self.running && self.has_bars);
+        let text: String = is_due.then(|| narrator.status().text())?;
+        Some(format!("... {}", if text.is_empty() { "preparing the cluster" } else { &text }))
     }
 
     /// Selects the lines to print for an event. `all` has the narrator's lines for it.
     pub fn select(&mut self, event: &Event, narrator: &Narrator, all: Vec<String>) -> Vec<String> {
+        self.is_active = !matches!(event, Event::RunFinished { .. });
         match event {
             Event::ExperimentStarted { plan } => {
                 self.running = true;

@@ -247,7 +247,9 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let longest: Duration =
         plan.steps.iter().map(|step| step.longest().0 + step.fault().clean_up().0).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.faults.join_background());
-    let mut deadline = Instant::now() + longest + plan.observed().0;
+    let boot: Option<Duration> =
+        context.cluster.boot_timeout().filter(|_| plan.causes(|effect| *effect == Effect::NodeStops));
+    let mut deadline = Instant::now() + longest + boot.unwrap_or_default() + plan.observed().0;
     let mut following = RecordFollower::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
     let period = Pace::of(plan).recovery_period;

@@ -3,6 +3,7 @@
 use recoup_clusters::Cluster;
 use recoup_model::{
     cluster::{accepted_risks::accept, risk::Risk},
+    faults::Effect,
     plan::Plan,
     record::event::Event,
 };
@@ -26,5 +27,24 @@ impl Session {
             self.recorder.record(Event::Inspected { inspection: Box::new(inspection) });
         }
         self.risks.get(instance).cloned().unwrap_or_default()
+    }
+
+    /// Like [`Session::risks`], with the current placement of the pods. An earlier drain or a long outage moves them.
+    pub(super) async fn current_risks(&mut self, plan: &Plan, cluster: &dyn Cluster) -> Vec<Risk> {
+        let instance: &String = &cluster.fingerprint().instance;
+        let mut risks: Vec<Risk> = self.risks(plan, cluster).await;
+        if !plan.causes(|effect| effect.takes_node() || *effect == Effect::Drained) {
+            return risks;
+        }
+        if !self.lost_nodes.insert(instance.clone())
+            && self.risks.contains_key(instance)
+            && plan.causes(Effect::takes_node)
+            && let Some(mut latest) = cluster.inspect().await.filter(|latest| latest.unread.is_empty())
+        {
+            accept(&mut latest.risks, &plan.accepted_risks);
+            risks.retain(|risk| !risk.follows_pods());
+            risks.extend(latest.risks.into_iter().filter(Risk::follows_pods));
+        }
+        risks
     }
 }

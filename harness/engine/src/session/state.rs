@@ -64,6 +64,8 @@ pub struct Session {
     pub(super) setup_failures: BTreeMap<ClusterKey, SetupFailures>,
     /// The risks of each inspected cluster, by the cluster's UID.
     pub(super) risks: BTreeMap<String, Vec<Risk>>,
+    /// The UIDs of the clusters on which an experiment has taken a node out of service.
+    pub(super) lost_nodes: BTreeSet<String>,
     /// The experiment after which a node did not recover, by the cluster's UID.
     pub(super) unrecovered: BTreeMap<String, String>,
     /// What the guards protect on each cluster that recoup did not create, by the cluster's UID.
@@ -139,6 +141,7 @@ impl Session {
             clusters: BTreeMap::new(),
             setup_failures: BTreeMap::new(),
             risks: BTreeMap::new(),
+            lost_nodes: BTreeSet::new(),
             unrecovered: BTreeMap::new(),
             protections: BTreeMap::new(),
             has_node_events: experiments.iter().any(Plan::has_node_event),

@@ -200,7 +200,7 @@ impl Session {
         // An attempt that confirms a regression uses a different seed.
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial)
             .wrapping_add(plan.unconfirmed_regressions() as u64);
-        let risks = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
+        let risks = unless_cancelled(&cancel, self.current_risks(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
         context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {

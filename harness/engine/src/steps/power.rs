@@ -1,10 +1,13 @@
-//! Stops the run if a driver does not power off the node that it should.
+//! Checks that a driver powers off the node that it should, and waits until the machine has booted again.
+
+use std::time::Duration;
 
 use futures::future::try_join_all;
-use recoup_clusters::ClusterError;
+use recoup_clusters::{ClusterError, Poll};
+use recoup_model::{record::event::Event, time::{Offset, Span}};
 
 use crate::{
-    context::Context,
+    context::{Context, StepContext},
     error::{EngineError, ExperimentError},
 };
 
@@ -32,4 +35,25 @@ pub(super) async fn verify(
         context.faults.spawn(async move { cluster.watch_power_off(&node).await.map_err(abort_run) });
     }
     Ok(())
+}
+
+/// Waits until a machine that was powered on responds, or its time limit expires. The budgets count from then.
+pub(super) async fn await_boot(StepContext { context, step }: &StepContext, node: &str) {
+    let Some(limit) = context.cluster.boot_timeout() else { return };
+    let Context { cluster, recorder, .. } = context;
+    recorder.progress(format!("waiting up to {} for {node} to boot", Span(limit)));
+    let poll = Poll::new(Duration::from_secs(1), limit);
+    let mut silent: Offset = recorder.clock().now();
+    let has_responded: bool = loop {
+        let asked: Offset = recorder.clock().now();
+        if cluster.has_booted(node).await {
+            recorder.progress(format!("{node} responded {} after power-on", Span(poll.elapsed())));
+            break true;
+        }
+        silent = asked;
+        if !poll.again().await {
+            break false;
+        }
+    };
+    recorder.record(Event::Booted { step: *step, node: node.to_owned(), silent, has_responded });
 }

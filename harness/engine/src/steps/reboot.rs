@@ -25,10 +25,8 @@ use crate::{
     error::ExperimentError,
 };
 
-/// How long a node may take to become ready after power-on. A physical server can need twelve minutes.
-const BOOT_LIMIT: Duration = Duration::from_secs(900);
-/// The time between two progress messages.
-const REPORT: Duration = Duration::from_secs(15);
+/// How long a node may take to become ready once its machine responds.
+const READY_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) async fn run(
     running: &StepContext,
@@ -45,7 +43,7 @@ pub(super) async fn run(
     let began: Offset = context.recorder.clock().now();
     let injected: Result<(), ExperimentError> = inject(running, &shutdown, nodes, |_| ()).await.map(drop);
     power::verify(context, nodes, injected).await?;
-    // This includes the undo, which powers the node on.
+    // This includes the undo, which powers the node on, and the wait for its boot.
     context.faults.join_background().await?;
     let is_ready: bool = await_ready(context, node).await;
     Ok(Reboot::Done { began, ended: context.recorder.clock().now(), is_ready })
@@ -76,8 +74,9 @@ async fn reason_to_skip(
 /// shutdown.
 async fn await_ready(context: &Context, node: &str) -> bool {
     let lease = ObjectRef::namespaced("kube-node-lease", "Lease.coordination.k8s.io", node);
-    let poll = Poll::new(Duration::from_secs(1), BOOT_LIMIT);
-    let (mut first, mut reported): (Option<Value>, Duration) = (None, REPORT);
+    let poll = Poll::new(Duration::from_secs(1), READY_LIMIT);
+    context.recorder.progress(format!("waiting up to {} for {node} to become ready", Span(READY_LIMIT)));
+    let mut first: Option<Value> = None;
     loop {
         let renewed: Option<Value> =
             read(context, &lease).await.map(|lease| lease["spec"]["renewTime"].clone());
@@ -87,10 +86,6 @@ async fn await_ready(context: &Context, node: &str) -> bool {
             && read(context, &ObjectRef::global("Node", node)).await.is_some_and(|node| has_condition(&node, "Ready"))
         {
             return true;
-        }
-        if poll.elapsed() >= reported {
-            reported += REPORT;
-            context.recorder.progress(format!("waiting up to {} for {node} to boot", Span(BOOT_LIMIT)));
         }
         if !poll.again().await {
             return false;

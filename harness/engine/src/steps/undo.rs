@@ -5,12 +5,13 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use recoup_clusters::ClusterError;
 use recoup_model::{
+    action::NodeAction,
     actions::Action,
     faults::{Compare, DEADLINE_GRACE, EvidenceCheck},
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::evidence::PreparedCheck;
+use super::{evidence::PreparedCheck, power};
 use crate::{context::StepContext, error::ExperimentError, perform::perform, undo::undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
@@ -112,6 +113,8 @@ impl StepContext {
             if !reached {
                 sleep_until(deadline).await;
             }
+            let off = pending.iter().filter(|undo| undo.entry.undo == Action::Node(NodeAction::StartNode));
+            let off: Vec<String> = off.map(|undo| undo.entry.node.clone()).collect();
             let (objects, others): (Vec<_>, Vec<_>) =
                 pending.into_iter().partition(PendingUndo::is_of_object);
             let mut undone = join_all(others.into_iter().map(PendingUndo::undo)).await;
@@ -121,6 +124,7 @@ impl StepContext {
             // Check for errors only now, so that a node is undone even if its last reading failed.
             undone.into_iter().collect::<Result<(), _>>()?;
             grown.and(lasted)?;
+            join_all(off.iter().map(|node| power::await_boot(&step, node))).await;
             let over: Vec<PreparedCheck> = over.into_iter().map(PreparedCheck::new).collect();
             Ok(step.gather_all(&over, OVER_LIMIT).await?)
         });

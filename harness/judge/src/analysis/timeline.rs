@@ -23,7 +23,7 @@ use recoup_model::{
         processors::Processors,
         request::RuleMatch,
     },
-    result::{Reason, ReasonKind, RemarkKind, Topic},
+    result::{Reason, ReasonKind, RemarkKind, Topic, coverage::Boot},
     suite::Pattern,
     time::{Offset, Span},
 };
@@ -104,6 +104,8 @@ pub(crate) struct StepTrace {
     pub(crate) returns: Vec<(String, BoundedTime)>,
     /// The node, start and end of each undo.
     pub(crate) undone: Vec<(String, Offset, Offset)>,
+    /// The boots that recoup has waited for, each with the last time at which the machine was silent.
+    pub(crate) boots: Vec<(Boot, Offset)>,
     /// The component's processes at the end, by node.
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
     /// The responses to the step's deletion or eviction requests, by the pods in the request.
@@ -135,6 +137,14 @@ impl StepTrace {
     /// The end of the last undo, if there was one.
     pub(crate) fn undone_at(&self) -> Option<Offset> {
         self.undone.iter().map(|(.., ended)| *ended).max()
+    }
+
+    /// The last time at which the fault was certainly in effect on all its nodes, if it was undone.
+    pub(crate) fn lasted_until(&self) -> Option<Offset> {
+        let until = |(node, began, _): &(String, Offset, Offset)| {
+            self.boots.iter().find(|(boot, _)| boot.node == *node).map_or(*began, |(_, silent)| *silent)
+        };
+        self.undone.iter().map(until).min()
     }
 
     /// The step's target nodes, or a single empty name if the step has none.
@@ -397,6 +407,14 @@ impl Timeline {
             }
             Event::Undone { step, node, began, ended, .. } => {
                 self.trace(*step).undone.push((node.clone(), *began, *ended));
+            }
+            // A machine counts as off until it responds.
+            Event::Booted { step, node, silent, has_responded } => {
+                let trace = self.trace(*step);
+                if let Some((.., ended)) = trace.undone.iter_mut().rfind(|(other, ..)| other == node) {
+                    let duration = Span(at.since(std::mem::replace(ended, at)));
+                    trace.boots.push((Boot { node: node.clone(), duration, responded: *has_responded }, *silent));
+                }
             }
             Event::LoadStarted { step, began, ended } => {
                 let node = String::new();

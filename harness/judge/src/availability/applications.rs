@@ -18,7 +18,7 @@ use crate::{
         attempt::{Attempt, AttemptStatus},
         timeline::{Series, Timeline},
     },
-    risk_prediction::{StreamOutage, forecast_for},
+    risk_prediction::{StreamOutage, forecast_for, is_accepted},
 };
 
 /// Failed requests that are closer together belong to one period. If every second request fails, ten in a row rarely succeed.
@@ -39,7 +39,7 @@ pub(super) fn is_tolerated(
 ) -> bool {
     backend(timeline, series).filter(|_| window.phase != OutagePhase::AfterUndo).is_some_and(|backend| {
         settings.advisory && !timeline.plan.state.strict && backend.class == WorkloadClass::Single
-            || forecast_for(timeline, &backend.workload).is_some_and(|risk| risk.accepted.is_some())
+            || is_accepted(timeline, &backend.workload)
     })
 }
 

@@ -169,6 +169,11 @@ impl<'t> Course<'t> {
         })
     }
 
+    /// When the first and the last failed attempt were sent.
+    pub fn failing(&self) -> Option<(Offset, Offset)> {
+        Some((self.failed.first()?.sent, self.failed.last()?.sent))
+    }
+
     /// The number of failures, and the last error.
     pub fn failures(&self) -> String {
         let error: String = self.typical_error().map(|error| format!(": {error}")).unwrap_or_default();

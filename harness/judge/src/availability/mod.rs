@@ -2,6 +2,7 @@
 
 mod applications;
 mod course;
+mod discovery;
 mod placement;
 mod window;
 mod workloads;
@@ -37,7 +38,7 @@ use crate::{
     },
     host::Failure,
     outcome::{AssertionOutcome, Judged},
-    risk_prediction::{StreamOutage, accepting},
+    risk_prediction::{StreamOutage, accepting, named_in},
 };
 
 pub(crate) fn available(timeline: &Timeline, settings: &Availability) -> Judged {
@@ -138,7 +139,7 @@ fn courses<'s>(
 }
 
 /// The outage of a stream that has missed its budget, or is failing during a fault.
-fn outage_of(course: &Course<'_>, settings: &Availability, window: Window) -> Option<StreamOutage> {
+fn outage_of(timeline: &Timeline, course: &Course<'_>, settings: &Availability, window: Window) -> Option<StreamOutage> {
     let is_failing: bool = course.verdict == Verdict::Inconclusive
         && course.has_failed
         && !course.is_proven
@@ -155,7 +156,18 @@ fn outage_of(course: &Course<'_>, settings: &Availability, window: Window) -> Op
         from: window.from,
         duration: Span(recovered.unwrap_or(window.to).since(window.from)),
         recovered: recovered.is_some(),
+        failing: course.failing().map(|(first, last)| (first.minus(window.injection), last)),
+        blamed: (course.typical_error().filter(|_| !function.is_per_object()))
+            .map(|error| named_in(timeline, &error))
+            .unwrap_or_default(),
+        is_advisory: settings.advisory,
     })
+}
+
+/// Whether a stream's outage is only reported, although no risk predicts it.
+fn is_tolerated(timeline: &Timeline, settings: &Availability, window: Window, course: &Course<'_>) -> bool {
+    applications::is_tolerated(timeline, settings, window, course.series)
+        || discovery::awaits_refresh(timeline, settings, window, course)
 }
 
 /// An outage of `rejoin` for each etcd member that has lost its data. A new leader sends such a member a snapshot, so
@@ -165,17 +177,24 @@ fn lost_data(timeline: &Timeline, settings: &Availability, window: Window) -> Ve
     if (function, phase) != (ClusterFunction::Rejoin, OutagePhase::AfterUndo) {
         return Vec::new();
     }
-    let duration = Span(window.to.since(window.from));
     let outage = |node: &String| StreamOutage {
-        function,
-        phase,
         node: Some(node.clone()),
-        object: None,
-        from: window.from,
-        duration,
-        recovered: false,
+        ..StreamOutage::throughout(function, phase, window.from, window.to)
     };
     lost_etcd_data(&timeline.snapshots).into_iter().map(outage).collect()
+}
+
+/// Says which machine has missed the time limit for its boot, if the assertion is about its return.
+fn missing_machine(timeline: &Timeline, settings: &Availability, window: Window) -> Option<String> {
+    let mut boots = timeline.steps.values().flat_map(|trace| &trace.boots);
+    let (boot, _) = boots.find(|(boot, _)| !boot.responded)?;
+    (settings.function() == ClusterFunction::Rejoin && window.phase == OutagePhase::AfterUndo).then(|| {
+        format!(
+            "{} did not respond within {} of power-on. Read its console; if it only needs longer, raise bootTimeout in \
+             the driver file",
+            boot.node, boot.duration
+        )
+    })
 }
 
 /// The outages in an assertion that an accepted risk predicts and, if the assertion `has_failed`, those that fail it.
@@ -184,9 +203,9 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
     let window: Window = with_proof(timeline, settings, window);
     let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window).unwrap_or_default();
     let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
-        let outage: StreamOutage = outage_of(&course, settings, window)?;
+        let outage: StreamOutage = outage_of(timeline, &course, settings, window)?;
         let counts: bool = course.verdict == Verdict::Fail
-            && !applications::is_tolerated(timeline, settings, window, course.series);
+            && !is_tolerated(timeline, settings, window, &course);
         (has_failed && counts || accepting(timeline, &outage).is_some()).then_some(outage)
     });
     let lost = lost_data(timeline, settings, window).into_iter();
@@ -235,13 +254,10 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     };
     let mut accepted: Option<(&Risk, Span)> = None;
     let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
-    let is_tolerated = |course: &mut Course<'_>| {
-        course.verdict != Verdict::Pass
-            && applications::is_tolerated(timeline, settings, window, course.series)
-    };
-    let tolerated: Option<Duration> = courses.extract_if(.., is_tolerated).map(|course| course.outage).max();
+    let is_excused = |course: &mut Course<'_>| course.verdict != Verdict::Pass && is_tolerated(timeline, settings, window, course);
+    let tolerated: Option<Duration> = courses.extract_if(.., is_excused).map(|course| course.outage).max();
     courses.retain(|course| {
-        let outage: Option<StreamOutage> = outage_of(course, settings, window);
+        let outage: Option<StreamOutage> = outage_of(timeline, course, settings, window);
         let excuse = outage.and_then(|outage| Some((accepting(timeline, &outage)?, outage.duration)));
         accepted = accepted.or(excuse);
         excuse.is_none()
@@ -250,6 +266,11 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
         .filter(|outage| accepting(timeline, outage).is_none())
         .filter_map(|outage| outage.node)
         .collect();
+    if let Some(error) = missing_machine(timeline, settings, window) {
+        let detail = format!("{} failed: {error}", settings.title());
+        let measure = Some(Measure::Censored { more_than: Span(window.to.since(window.from)) });
+        return Ok(AssertionOutcome { error: Some(error), measure, ..AssertionOutcome::new(Verdict::Fail, detail) });
+    }
     let of_streams: Option<AssertionOutcome> = describe(timeline, settings, window, &courses);
     let has_failed: bool = of_streams.as_ref().is_some_and(|outcome| outcome.verdict == Verdict::Fail);
     if !lost.is_empty() && !has_failed {
@@ -264,8 +285,9 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
         (Some(outcome), _) if outcome.verdict != Verdict::Pass => outcome,
         (_, Some((risk, value))) => {
             let detail = format!(
-                "{} failed for at least {value}, as the accepted risk predicts: {}",
+                "{} failed for at least {value}, as the {} risk predicts: {}",
                 settings.title(),
+                if risk.accepted.is_some() { "accepted" } else { "minor" },
                 risk.evidence
             );
             // No other result passes without an end of its outage.
@@ -273,10 +295,11 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
             AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) }
         }
         (_, None) if let Some(value) = tolerated.map(Span) => {
-            let detail = format!(
-                "{} failed for {value}, but only for single pods or accepted risks",
-                settings.title()
-            );
+            let why: &str = match settings.function().is_of_user() {
+                true => "for single pods or accepted risks",
+                false => "because the API servers refresh the discovery of an aggregated API once a minute",
+            };
+            let detail = format!("{} failed for {value}, but only {why}", settings.title());
             AssertionOutcome {
                 measure: Some(Measure::Measured { value, low: value, high: value }),
                 ..AssertionOutcome::new(Verdict::Pass, detail)

@@ -49,8 +49,7 @@ impl Window {
                 .and_then(|trace| trace.undone_at())
                 .ok_or(MissingData::NoFaultEnd)?;
             let others = timeline.steps.iter().filter(|(number, _)| **number != step);
-            let undos = others.flat_map(|(_, trace)| &trace.undone).map(|(_, began, _)| *began);
-            let to: Offset = undos.min().unwrap_or(timeline.ended());
+            let to: Offset = others.filter_map(|(_, trace)| trace.lasted_until()).min().unwrap_or(timeline.ended());
             return Ok(Window {
                 from,
                 to,

@@ -23,7 +23,7 @@ use crate::{
     analysis::timeline::{Series, Timeline, responses},
     host::{Failure, Host},
     outcome::AssertionOutcome,
-    risk_prediction::forecast_for,
+    risk_prediction::{forecast_for, is_accepted},
 };
 
 /// A replica has returned once it has been ready for this long. A container that keeps crashing is ready in between.
@@ -113,7 +113,7 @@ impl<'t> Courses<'t> {
             let is_of_fault: bool = course.since <= window.from.plus(settings.within.0 / 2);
             let is_unsteady: bool = self.last.since(course.last) < STEADY && timeline.after.is_none();
             (is_of_fault && course.last > deadline, is_of_fault && (course.last == self.last || is_unsteady))
-        } else if forecast_for(timeline, &course.state.object).is_some_and(|risk| risk.accepted.is_some()) {
+        } else if is_accepted(timeline, &course.state.object) {
             (false, false)
         } else if !settings.advisory || course.state.class() != WorkloadClass::Single {
             (course.down.is_some_and(|(_, last)| last > deadline), self.is_down(course))

@@ -81,7 +81,6 @@ impl<'r> ClusterResults<'r> {
             .filter(|result| result.faults.is_empty() && !result.failover_steps.is_empty());
         let not_run: Vec<&ExperimentResult> = not_run.copied().collect();
         let failed = self.results.iter().filter(|result| of_control_plane(result) == Verdict::Fail);
-        let confirmed = self.risks.iter().filter(|risk| risk.status == RiskStatus::Confirmed);
         let open_risks = Vec::from_iter(
             self.risks.iter().filter(|risk| risk.status == RiskStatus::NotTested && risk.is_open()),
         );
@@ -97,7 +96,7 @@ impl<'r> ClusterResults<'r> {
         found.failures = self.failures();
         found.missing = self.missing();
         found.accepted =
-            confirmed.filter(|risk| risk.risk.accepted.is_some()).map(|risk| (*risk).clone()).collect();
+            self.risks.iter().filter(|risk| risk.is_tolerated()).map(|risk| (*risk).clone()).collect();
         found.untested_risks = open_risks.len();
         found.partly_inspected = !unread.is_empty();
         found.failed_experiments = distinct(failed.map(|result| &result.id)).len();
@@ -212,8 +211,13 @@ impl<'r> ClusterResults<'r> {
 
     fn cell(&self, row: &RowResults<'_>, function: ClusterFunction, causes: &[Explanation]) -> Cell {
         let worst = row.worst(function);
-        let mut accepted =
-            self.risks.iter().filter(|risk| risk.risk.accepted.is_some()).flat_map(|risk| &risk.outages);
+        let is_here = |risk: &&&RiskResult| {
+            let mut outages = risk.outages.iter();
+            risk.is_tolerated()
+                && outages.any(|outage| row.covers(function, &outage.experiment, outage.function, outage.phase))
+        };
+        let is_accepted: Option<bool> =
+            self.risks.iter().filter(is_here).map(|risk| risk.risk.accepted.is_some()).min();
         let mut gaps = self
             .coverage
             .iter()
@@ -224,13 +228,8 @@ impl<'r> ClusterResults<'r> {
         let state: CellState = match worst.map_or(Verdict::Skipped, |(verdict, _)| verdict) {
             Verdict::Fail => CellState::Failed,
             Verdict::Inconclusive => CellState::Inconclusive,
-            Verdict::Pass
-                if accepted.any(|outage| {
-                    row.covers(function, &outage.experiment, outage.function, outage.phase)
-                }) =>
-            {
-                CellState::Accepted
-            }
+            Verdict::Pass if is_accepted == Some(true) => CellState::Accepted,
+            Verdict::Pass if is_accepted == Some(false) => CellState::Delayed,
             // The other objects of the function have worked.
             Verdict::Pass if !was_broken || function.is_per_object() => CellState::Worked,
             Verdict::Pass | Verdict::Skipped if was_broken => CellState::Broken,

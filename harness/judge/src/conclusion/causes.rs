@@ -19,7 +19,7 @@ impl<'r> ClusterResults<'r> {
     /// The causes in the order of their severity, with the confirmed risks first.
     pub fn causes(&self) -> Vec<Explanation> {
         let confirmed = self.risks.iter().filter(|risk| {
-            risk.status == RiskStatus::Confirmed && risk.risk.accepted.is_none() && !risk.risk.is_of_workload()
+            risk.status == RiskStatus::Confirmed && !risk.is_tolerated() && !risk.risk.is_of_workload()
         });
         let rank = |cause: &Explanation| {
             cause.failures.iter().map(|failure| failure.function.properties().severity_rank).min()

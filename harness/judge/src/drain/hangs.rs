@@ -31,9 +31,9 @@ pub(super) fn find(workload: &DrainedWorkload, log: &DrainLog) -> Option<Found> 
             match is_operated {
                 false if workload.is_unmanaged => "Let the pod finish before a drain, or remove the budget",
                 true => {
-                    "If an operator manages the budget, find out why it has not released the pod; otherwise add a replica"
+                    "If an operator manages the budget, find out why it has not released the pod; otherwise set maxUnavailable: 1"
                 }
-                false => "Add a replica, or set maxUnavailable: 1",
+                false => "Set maxUnavailable: 1",
             },
         ),
         Block::InvalidBudget { budget, message } => Explanation::new(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use recoup_model::{
     action::Process::{self, Etcd, KubeApiserver, KubeControllerManager, KubeScheduler},
-    cluster::observation::{Endpoint, Observation, holder_node},
+    cluster::{function::ClusterFunction, observation::{Endpoint, Observation, holder_node}},
     faults::Effect,
     time::Offset,
 };
@@ -96,6 +96,7 @@ pub(super) fn add<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
     of_api_outages(timeline, impacts);
     of_silent_servers(timeline, impacts);
     of_lost_nodes(timeline, impacts);
+    of_boots(timeline, impacts);
     of_elections(timeline, impacts);
     of_stale_routes(impacts);
 }
@@ -282,6 +283,21 @@ fn of_lost_nodes<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
         };
         Declaration { impacts, origin: Origin::Step(number), nodes: Nodes::All, from: trace.started, ended }
             .here(Component::Traffic, &[PartialLoss], recovery);
+    }
+}
+
+/// After a boot, the kubelet can start no pod until the network plugin works. The function `pod-network` has a budget
+/// for that.
+fn of_boots<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
+    for (number, _, trace) in timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops)) {
+        for (node, _, from) in trace.into_iter().flat_map(|trace| &trace.undone) {
+            let own = Observation::Function { function: ClusterFunction::PodNetwork, node: Some(node.clone()) };
+            let streams = timeline.series.iter().filter(|series| series.stream.observation == own);
+            if let Some((_, ended, _)) = streams.flat_map(responses).find(|(sent, ..)| sent > from) {
+                Declaration { impacts, origin: Origin::Step(number), nodes: Nodes::only(node), from: *from, ended }
+                    .here(Component::Process(Process::Kubelet), &[Delay], STARTUP);
+            }
+        }
     }
 }
 

@@ -12,6 +12,9 @@ use super::{
 };
 use crate::{humanize, time::Span};
 
+/// The rule for something that the cluster needs, and that runs on only one node.
+pub const SINGLE_NODE: &str = "single-node";
+
 /// What recoup found in a cluster's configuration before the first fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -61,6 +64,10 @@ pub struct Risk {
     /// Whether the finding is often intentional. Such a risk explains only failures that no other risk explains.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub speculative: bool,
+    /// Whether only changes to an add-on's own objects, or new volumes, would wait. Assertions with `advisory` report
+    /// such an outage, which fails only with `--strict`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub minor: bool,
     /// The reason with which the user has accepted the risk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<String>,
@@ -91,6 +98,11 @@ impl Risk {
     /// Whether the risk concerns the user's workloads, whose verdict follows from what they did, and not from risks.
     pub fn is_of_workload(&self) -> bool {
         self.is_forecast() || self.trigger == RiskTrigger::Drain
+    }
+
+    /// Whether the risk lies in the placement of the workload that is its object, so that it moves with the pods.
+    pub fn follows_pods(&self) -> bool {
+        self.is_forecast() || self.rule == SINGLE_NODE
     }
 
     /// Whether a fault could confirm the risk.

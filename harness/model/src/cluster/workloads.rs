@@ -22,6 +22,8 @@ pub struct Workload {
     pub is_add_on: bool,
     /// Whether it seems to provision volumes.
     pub is_provisioner: bool,
+    /// Whether a pod's command line enables leader election, which shows that the software supports replicas.
+    pub elects_leader: bool,
     /// The pods that have a node, and have neither terminated nor are being deleted.
     pub pods: Vec<Replica>,
     /// The names of the pods that wait for a node.

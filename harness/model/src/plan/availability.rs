@@ -22,9 +22,9 @@ pub(super) fn check(
     let name = &variant.name;
     found.reject_if(settings.of.is_empty(), &of, "needs at least one function, for example [dns]");
     found.reject_if(
-        settings.advisory && !settings.of.iter().all(|function| function.is_of_user()),
+        settings.advisory && !settings.of.iter().all(|function| function.is_discovered()),
         format!("{at}.advisory"),
-        "applies only to `workloads`, `services` and `load-balancers`",
+        "applies only to functions that recoup discovers, such as `workloads` and `add-ons`",
     );
     if let Some(stream) = &settings.stream {
         let at = format!("{at}.stream");

@@ -107,8 +107,8 @@ impl ApplicationFile {
 
 fn check_spec(spec: &ApplicationSpec, found: &mut ProblemCollector<'_>) {
     let applies = spec.setup.iter().any(|step| matches!(step, SetupStep::Apply(_)));
-    let message = "has nothing to test: add `setup` with an `apply`, or `streams` with `assertions`";
-    found.reject_if(!applies && spec.assertions.is_empty(), "spec", message);
+    let message = "has nothing to test: add `setup` with an `apply`, or `streams`";
+    found.reject_if(!applies && spec.streams.is_empty(), "spec", message);
     check::setup(&spec.setup, "spec", found);
     streams::check(&spec.streams, "spec.streams.", found);
     let mut reject_if = |condition, field: &str, message: &str| found.reject_if(condition, field, message);

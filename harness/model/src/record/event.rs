@@ -202,6 +202,8 @@ pub enum Event {
     Drained { step: u32, log: DrainLog },
     /// A `maintainNode` step has rebooted its node, or has decided against that.
     Rebooted { step: u32, reboot: Reboot },
+    /// recoup has waited for a machine that a driver had powered on. It was still silent at `silent`.
+    Booted { step: u32, node: String, silent: Offset, has_responded: bool },
     /// An entry of the history of objects.
     History { entry: Box<HistoryEntry> },
     /// The state of the user's application has changed, or can be read again.

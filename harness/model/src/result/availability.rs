@@ -51,7 +51,7 @@ pub struct Availability {
     pub causes: Vec<Explanation>,
     /// What has no passed row.
     pub missing: Vec<Missing>,
-    /// The confirmed risks that the user has accepted.
+    /// The confirmed risks that the user has accepted, or that are minor.
     pub accepted: Vec<RiskResult>,
     /// The number of risks that predict an outage, and are neither tested nor accepted.
     pub untested_risks: usize,
@@ -176,6 +176,8 @@ pub enum CellState {
     Worked,
     /// The function failed as an accepted risk predicts.
     Accepted,
+    /// Only changes had to wait, as a minor risk predicts.
+    Delayed,
     /// The function missed its budget.
     Failed,
     /// There is no valid result.

@@ -30,12 +30,27 @@ pub struct Coverage {
     /// The periods in which requests to the user's Services and load balancers failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<RequestLoss>,
+    /// The boots of the machines that a driver has powered on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub boots: Vec<Boot>,
+}
+
+/// The time from power-on until a machine responded. It is not part of any budget.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Boot {
+    /// The node.
+    pub node: String,
+    /// For how long recoup waited.
+    pub duration: Span,
+    /// `false` if recoup gave up.
+    pub responded: bool,
 }
 
 impl Coverage {
     /// Whether there is nothing to report.
     pub fn is_empty(&self) -> bool {
-        self.gaps.is_empty() && self.workloads.is_empty() && self.requests.is_empty()
+        self.gaps.is_empty() && self.workloads.is_empty() && self.requests.is_empty() && self.boots.is_empty()
     }
 }
 
@@ -124,6 +139,9 @@ pub struct FunctionOutage {
     pub duration: Span,
     /// Whether the function recovered in that phase.
     pub recovered: bool,
+    /// Whether the outage is only reported, because its risk is accepted or minor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tolerated: bool,
 }
 
 /// What the experiments have shown about a risk.
@@ -225,11 +243,18 @@ impl RiskResult {
         }
     }
 
+    /// Whether the risk is confirmed, but has failed no experiment because it is accepted or minor.
+    pub fn is_tolerated(&self) -> bool {
+        self.status == RiskStatus::Confirmed
+            && (self.risk.accepted.is_some() || self.outages.iter().all(|outage| outage.tolerated))
+    }
+
     /// Whether the risk keeps recoup from calling the cluster highly available.
     pub fn is_open(&self) -> bool {
         self.risk.predicts_outage()
             && !self.risk.is_of_workload()
             && self.risk.accepted.is_none()
+            && !self.risk.minor
             && self.status != RiskStatus::NotConfirmed
     }
 }

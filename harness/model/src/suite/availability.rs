@@ -21,8 +21,9 @@ pub struct Availability {
     /// (default false). Otherwise, such an experiment cannot pass.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
-    /// If `true`, the outage of a single pod during the fault is only reported, unless the run has `--strict` (default
-    /// false). Applies to `workloads`, `services` and `load-balancers`.
+    /// If `true`, some outages during the fault are only reported, unless the run has `--strict` (default false): that
+    /// of a single pod for `workloads`, `services` and `load-balancers`, and that of a minor risk for `add-ons`,
+    /// `webhooks` and `volumes`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub advisory: bool,
     /// One of your own streams, which is tested instead of the echo pods. Requires `of: [applications]`.

@@ -71,9 +71,12 @@ fn of_control_plane(found: &Availability) -> String {
     });
     let missing: String =
         humanize::list(found.missing.iter().map(|missing| describe_missing(found, missing)));
-    let accepted: String = match found.accepted.len() {
-        0 => String::new(),
-        number => format!("apart from {}, ", humanize::count(number, "accepted outage")),
+    let accepted: usize = found.accepted.iter().filter(|result| result.risk.accepted.is_some()).count();
+    let exceptions = [(accepted, "accepted outage"), (found.accepted.len() - accepted, "minor outage")];
+    let exceptions = exceptions.into_iter().filter(|(number, _)| *number > 0);
+    let accepted: String = match humanize::list(exceptions.map(|(number, what)| humanize::count(number, what))) {
+        list if list.is_empty() => list,
+        list => format!("apart from {list}, "),
     };
     let reboots: &str = if found.isolated { " Reboots were not tested." } else { "" };
     let broken: String = already_broken(found);

@@ -11,6 +11,7 @@ use crate::text::clean;
 
 const FIRST_COLUMN: &str = "lost node";
 const ACCEPTED: &str = "accepted";
+const DELAYED: &str = "waits";
 const BROKEN: &str = "broken";
 
 pub(super) struct Grid<'t> {
@@ -26,6 +27,7 @@ pub(super) fn text(cell: &Cell) -> String {
         CellState::Worked if cell.outage.0.is_zero() => "ok".to_owned(),
         CellState::Worked => format!("{:.0} s", cell.outage.0.as_secs_f64().ceil()),
         CellState::Accepted => ACCEPTED.to_owned(),
+        CellState::Delayed => DELAYED.to_owned(),
         CellState::Failed if causes.is_empty() => "FAIL".to_owned(),
         CellState::Failed => format!("FAIL[{}]", causes.join(",")),
         CellState::Inconclusive => "?".to_owned(),
@@ -38,7 +40,7 @@ pub(super) fn text(cell: &Cell) -> String {
 pub(super) fn class(cell: &Cell) -> &'static str {
     match cell.state {
         CellState::Worked if cell.outage.0.is_zero() => "pass",
-        CellState::Worked | CellState::Accepted => "interrupted",
+        CellState::Worked | CellState::Accepted | CellState::Delayed => "interrupted",
         CellState::Failed => "fail",
         CellState::Inconclusive => "inconclusive",
         CellState::Broken | CellState::NotTested => "skipped",
@@ -92,7 +94,7 @@ impl<'t> Grid<'t> {
 pub(super) fn legend(found: &Availability) -> String {
     let start: &str = match found.isolated {
         true => "For `rejoin`, they count from the reconnection.",
-        false => "For `rejoin` and the power cut, they count from power-on.",
+        false => "For `rejoin` and the power cut, they count from the start of the node.",
     };
     let mut text = format!("Times are outages, including partial ones. {start}");
     if found.rows.iter().any(|row| row.loss.r#type == LossType::Overlap) {
@@ -103,6 +105,7 @@ pub(super) fn legend(found: &Availability) -> String {
         ("?", "inconclusive"),
         ("-", "not tested"),
         (ACCEPTED, "an outage that an accepted risk predicts"),
+        (DELAYED, "that only changes had to wait, as a note below explains"),
         (BROKEN, "that the function already failed before that fault"),
     ] {
         if signs.iter().any(|shown| shown == sign) {

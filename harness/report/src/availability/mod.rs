@@ -18,6 +18,7 @@ use recoup_model::{
         availability::{Availability, NodeLoss, Origin},
         coverage::{OutagePhase, RiskResult},
     },
+    time::Span,
 };
 
 pub(crate) use self::{
@@ -40,6 +41,8 @@ const FIXES: &str = "What to fix, most severe first:";
 const NOTICES: &str = "What users would have noticed:";
 /// The number of outages in the terminal and in Markdown. report.html and results.json have all of them.
 const LISTED_OUTAGES: usize = 10;
+/// Shorter boots are only in results.json.
+const SLOW_BOOT: Span = Span::seconds(20);
 
 /// Whether the experiment has a row, so that the causes of its failures are listed above the table.
 pub(crate) fn has_row(result: &ExperimentResult) -> bool {
@@ -68,7 +71,7 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         let accepted: BTreeSet<_> = unended.filter_map(AssertionResult::function).collect();
         if !accepted.is_empty() {
             return Some(format!(
-                "{} failed as an accepted risk predicts; the rest worked",
+                "{} failed as an accepted or minor risk predicts; the rest worked",
                 humanize::list(accepted)
             ));
         }
@@ -83,7 +86,7 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         let (topic, own) = (longest.topic(), longest.function()?);
         let column: ClusterFunction = loss.cell_of(own, topic.kind == ReasonKind::Recovers);
         let function: String =
-            if column == own { topic.subject } else { format!("{}: {}", column.key(), topic.subject) };
+            if column == own { topic.subject } else { format!("{}, under {}", topic.subject, column.key()) };
         return Some(format!(
             "every tested function worked within its budget; the slowest needed {value} ({function})"
         ));
@@ -139,18 +142,29 @@ fn bullet(text: &str, width: usize) -> String {
     wrap_at(text, "  ", width).replacen(' ', "-", 1)
 }
 
-/// The accepted outages, the other `outages`, and what was not tested.
-fn notes(found: &Availability, outages: Vec<String>) -> Vec<String> {
-    let when = |experiment: &str, phase: OutagePhase| names::when(found, experiment, phase);
-    let accepted = found.accepted.iter().map(|RiskResult { risk, outages, .. }| {
-        let reason: &str = risk.accepted.as_deref().unwrap_or_default().trim_end_matches('.');
-        format!(
-            "Accepted outage: {}. {}. Reason: {reason}.",
-            describe_outages(outages, when).join("; "),
-            risk.evidence
-        )
+/// The boots that took long enough to matter.
+fn boots(run: &RunResult, found: &Availability) -> Option<String> {
+    let all = covered(run, found).flat_map(|(_, coverage)| &coverage.boots);
+    let slow = all.filter(|boot| boot.responded && boot.duration >= SLOW_BOOT).map(|boot| {
+        format!("{} {:.0} s", names::nodes(found, std::slice::from_ref(&boot.node)), boot.duration.0.as_secs_f64())
     });
-    let mut notes: Vec<String> = accepted.chain(outages).collect();
+    let times: String = Vec::from_iter(slow).join(", ");
+    (!times.is_empty()).then(|| {
+        format!("From power-on until the machine responded: {times}. The budgets and the table count from then.")
+    })
+}
+
+/// The tolerated outages, the other `outages`, the slow boots, and what was not tested.
+fn notes(run: &RunResult, found: &Availability, outages: Vec<String>) -> Vec<String> {
+    let when = |experiment: &str, phase: OutagePhase| names::when(found, experiment, phase);
+    let tolerated = found.accepted.iter().map(|RiskResult { risk, outages, .. }| {
+        let what: String = describe_outages(outages, when).join("; ");
+        match &risk.accepted {
+            Some(why) => format!("Accepted outage: {what}. {}. Reason: {}.", risk.evidence, why.trim_end_matches('.')),
+            None => format!("Minor outage, which fails only with --strict: {what}. {risk}"),
+        }
+    });
+    let mut notes: Vec<String> = tolerated.chain(outages).chain(boots(run, found)).collect();
     notes.extend(found.gaps.iter().map(|gap| format!("Not tested: {gap}.")));
     notes
 }
@@ -183,7 +197,7 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
         let grids: Vec<Grid<'_>> = Grid::all(found);
         out.extend(grids.iter().map(|grid| grid.text() + "\n"));
         out += &(wrap_at(&grid::legend(found), "", width) + "\n");
-        let notes: Vec<String> = notes(found, Vec::new());
+        let notes: Vec<String> = notes(run, found, Vec::new());
         out.extend(notes.iter().map(|note| bullet(note, width)));
         out.extend((!notes.is_empty()).then_some("\n"));
     }
@@ -220,7 +234,7 @@ pub(crate) fn markdown(run: &RunResult) -> String {
             out.push('\n');
         }
         out += &format!("{}\n\n", escape(&grid::legend(found).replace('`', "\"")));
-        out.extend(notes(found, others).iter().map(|note| format!("- {}\n\n", escape(note))));
+        out.extend(notes(run, found, others).iter().map(|note| format!("- {}\n\n", escape(note))));
     }
     out
 }
@@ -261,7 +275,7 @@ pub(crate) fn html(run: &RunResult) -> Markup {
                 }
             }
             p.quiet { (prose(&grid::legend(found))) }
-            ul { @for note in notes(found, others) { li { (prose(&note)) } } }
+            ul { @for note in notes(run, found, others) { li { (prose(&note)) } } }
         }
     }
 }

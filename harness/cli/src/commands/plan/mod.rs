@@ -116,7 +116,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
             inspection
                 .iter_mut()
                 .for_each(|found| found.unmatched = accept(&mut found.risks, &options.accepted_risks));
-            text.extend(inspection.iter().map(recoup_report::inspection_text));
+            text.extend(inspection.iter().map(|found| recoup_report::inspection_text(found, is_verbose())));
         }
         inspections.extend(inspection.map(|inspection| (*profile, inspection)));
     }
