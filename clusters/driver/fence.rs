@@ -21,7 +21,10 @@ use recoup_model::{
     time::Span,
     yaml::{SuiteError, decode},
 };
-use tokio::{process::Command, time::{Instant, sleep}};
+use tokio::{
+    process::Command,
+    time::{Instant, sleep},
+};
 
 use super::{in_path, ipmitool::Wrapper, is_program};
 use crate::{ClusterError, Poll, Progress, subprocess};
@@ -414,7 +417,10 @@ esac
         let (driver, dir) = open("CARGO_PKG_NAME", "nodes: {worker: {plug: 1}, windows: {plug: 2}}").await;
         let driver = &driver.unwrap();
         let check = |nodes: &'static [&str]| async move {
-            driver.check_mapping(nodes, |name| name == "windows", &drop).await.map_err(|error| error.to_string())
+            driver
+                .check_mapping(nodes, |name| name == "windows", &drop)
+                .await
+                .map_err(|error| error.to_string())
         };
         assert_eq!(check(&["worker"]).await, Ok(()));
         let renamed = check(&["worker1"]).await.unwrap_err();

@@ -147,7 +147,11 @@ async fn contact(
         foreign: None,
         node_objects: Vec::new(),
         namespace,
-        api: Api { lb, servers: Vec::new(), host: Some(host_and_port(&target.config.cluster_url).0.to_owned()) },
+        api: Api {
+            lb,
+            servers: Vec::new(),
+            host: Some(host_and_port(&target.config.cluster_url).0.to_owned()),
+        },
         unobservable: Vec::new(),
         hides_control_plane: false,
         unlisted: None,

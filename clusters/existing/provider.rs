@@ -251,7 +251,10 @@ impl Provider for ExistingProvider {
         cluster.drivers = self.drivers();
         if let Some(power) = &cluster.power {
             power.check_mapping(&cluster.fingerprint.nodes, &cluster.skipped_nodes, progress).await?;
-            cluster.configuration.warnings.extend(power.warning().inspect(|warning| progress(warning.clone())));
+            cluster
+                .configuration
+                .warnings
+                .extend(power.warning().inspect(|warning| progress(warning.clone())));
             cluster.capabilities.push(Capability::StopNode);
             cluster.capabilities.extend(power.can_shut_down().await?.then_some(Capability::ShutDownNode));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{
-    api::core::v1::{Affinity, Probe, Toleration, TopologySpreadConstraint},
+    api::core::v1::{Affinity, LifecycleHandler, Probe, Toleration, TopologySpreadConstraint},
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use recoup_model::{
@@ -91,14 +91,35 @@ struct Election(bool);
 impl From<Vec<String>> for Election {
     fn from(words: Vec<String>) -> Election {
         let mut flags = words.iter().filter(|word| word.contains("leader-elect")).peekable();
-        Election(flags.peek().is_some() && flags.all(|flag| !flag.ends_with("=false") && !flag.contains("disable")))
+        Election(
+            flags.peek().is_some()
+                && flags.all(|flag| !flag.ends_with("=false") && !flag.contains("disable")),
+        )
     }
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Lifecycle {
-    pre_stop: Option<IgnoredAny>,
+    pre_stop: Option<Hook>,
+}
+
+/// For how many seconds a hook sleeps, if it does nothing else.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(from = "LifecycleHandler")]
+struct Hook(u32);
+
+impl From<LifecycleHandler> for Hook {
+    fn from(LifecycleHandler { sleep, exec, .. }: LifecycleHandler) -> Hook {
+        let command: String = exec.and_then(|exec| exec.command).unwrap_or_default().join(" ");
+        let of_command: Option<u32> = match Vec::from_iter(command.split_whitespace())[..] {
+            [program, seconds] | [_, "-c", program, seconds] if program.ends_with("sleep") => {
+                seconds.parse().ok()
+            }
+            _ => None,
+        };
+        Hook(sleep.and_then(|sleep| sleep.seconds.try_into().ok()).or(of_command).unwrap_or(0))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -258,6 +279,22 @@ impl Pod {
 
     pub fn has_pre_stop(&self) -> bool {
         self.spec.containers.iter().any(|container| container.lifecycle.pre_stop.is_some())
+    }
+
+    /// For how many seconds all containers with an HTTP probe only sleep after an eviction.
+    pub fn pre_stop_sleep(&self) -> u32 {
+        let servers = self.spec.containers.iter().filter(|container| {
+            let probes = [&container.readiness_probe, &container.liveness_probe, &container.startup_probe];
+            probes.into_iter().flatten().any(|probe| probe.http_get.is_some())
+        });
+        let hooks: Vec<Option<Hook>> = servers.map(|container| container.lifecycle.pre_stop).collect();
+        hooks.into_iter().map(|hook| hook.map_or(0, |Hook(seconds)| seconds)).min().unwrap_or(0)
+    }
+
+    /// A container that gets SIGTERM at once, although the pod's servers sleep first.
+    pub fn early_sidecar(&self) -> Option<&String> {
+        let early = self.spec.containers.iter().find(|container| container.lifecycle.pre_stop.is_none());
+        early.filter(|_| self.pre_stop_sleep() > 0).map(|container| &container.name)
     }
 
     /// Whether the pod has a volume that is deleted with it.

@@ -44,6 +44,7 @@ fn of_start(reason: &str, message: &str) -> Unready {
 /// The reason of the first unready pod that has one. Pods come first if their node had a ready pod `before` the fault.
 pub async fn diagnose(
     server: &Server,
+    object: &str,
     workload: &Workload,
     before: &BTreeSet<String>,
 ) -> Result<Option<Unready>, Failure> {
@@ -62,14 +63,57 @@ pub async fn diagnose(
             server.list::<Event>(&events_path, REQUEST_TIMEOUT)
         );
         let events: Vec<Event> = events.unwrap_or_default();
-        if let Some(found) = pods?.first().and_then(|pod| explain(pod, &events)) {
+        if let Some(pod) = pods?.first()
+            && let Some(found) = explain(pod, &events)
+        {
+            let data: String = host_path_left_behind(pod, before).unwrap_or_default();
             return Ok(Some(Unready {
-                why: humanize::cut(format!("Pod {namespace}/{name} {}", found.why), LENGTH),
+                why: humanize::cut(format!("Pod {namespace}/{name} {}{data}", found.why), LENGTH),
                 ..found
             }));
         }
     }
-    Ok(None)
+    if workload.desired.is_none_or(|desired| desired <= workload.existing()) {
+        return Ok(None);
+    }
+    let path = format!("/api/v1/namespaces/{namespace}/events?fieldSelector=reason%3DFailedCreate");
+    Ok(of_creation(object, &server.list::<Event>(&path, REQUEST_TIMEOUT).await.unwrap_or_default()))
+}
+
+/// A clause about the hostPath volume of a pod that has moved, and whose container fails on its new node.
+fn host_path_left_behind(pod: &Pod, before: &BTreeSet<String>) -> Option<String> {
+    let spec = pod
+        .spec
+        .as_ref()
+        .filter(|spec| spec.node_name.as_ref().is_some_and(|node| !before.contains(node)))?;
+    let mut containers = pod.status.as_ref()?.container_statuses.iter().flatten();
+    let volume = spec.volumes.iter().flatten().find_map(|volume| volume.host_path.as_ref())?;
+    containers
+        .any(|container| container.restart_count > 0)
+        .then(|| format!(". The files in its hostPath {} did not move with it", volume.path))
+}
+
+/// Why the controller of the workload `object` cannot create a pod.
+fn of_creation(object: &str, events: &[Event]) -> Option<Unready> {
+    let (kind, name) = (object.split(' ').next()?, object.rsplit('/').next()?);
+    let is_own = |event: &&Event| {
+        let owner: &str = event.involved_object.name.as_deref().unwrap_or_default();
+        // A ReplicaSet has the name of its Deployment, and a hash.
+        if kind == "Deployment" {
+            owner.rsplit_once('-').is_some_and(|(own, _)| own == name)
+        } else {
+            owner == name
+        }
+    };
+    let message: &str =
+        events.iter().filter(is_own).max_by_key(|event| &event.last_timestamp)?.message.as_ref()?;
+    // A quota has room again once the old pod is gone.
+    let is_stuck: bool = ["violates PodSecurity", "denied"].iter().any(|words| message.contains(words));
+    let why: &str = message.split_once("forbidden: ").map_or(message, |(_, why)| why);
+    Some(Unready {
+        is_stuck,
+        ..slow(humanize::cut(format!("its controller cannot create a pod: {why}"), LENGTH))
+    })
 }
 
 fn explain(pod: &Pod, events: &[Event]) -> Option<Unready> {
@@ -160,6 +204,22 @@ mod tests {
         let events: Vec<Event> = serde_json::from_value(events.collect()).unwrap();
         explain(&serde_json::from_value(json!({"status": status})).unwrap(), &events)
             .map(|found| (found.why, found.is_stuck))
+    }
+
+    #[test]
+    fn a_pod_that_is_rejected_is_explained_by_the_event_of_its_own_controller() {
+        let event = |owner: &str, message: &str| json!({"metadata": {}, "involvedObject": {"name": owner}, "message": message});
+        let events: Vec<Event> = serde_json::from_value(json!([
+            event("web-abc", "pods \"web-abc-x\" is forbidden: violates PodSecurity"),
+            event("web-api-abc", "exceeded quota"),
+        ]))
+        .unwrap();
+        let found = |object| of_creation(object, &events).map(|found| (found.why, found.is_stuck));
+        assert_eq!(
+            found("Deployment a/web"),
+            Some(("its controller cannot create a pod: violates PodSecurity".into(), true))
+        );
+        assert!(!found("Deployment a/web-api").unwrap().1 && found("StatefulSet a/web").is_none());
     }
 
     #[test]

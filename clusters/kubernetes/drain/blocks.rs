@@ -12,7 +12,7 @@ use recoup_model::{
     cluster::{
         drain::{Block, Unready},
         observation::{Failure, FailureCause},
-        workloads::{Workload, Workloads},
+        workloads::Workloads,
     },
     humanize,
     time::Offset,
@@ -107,6 +107,9 @@ impl<'a> View<'a> {
         let found: Option<(Block, Option<Duration>)> = match failure.status {
             // Such a webhook may move the pod itself, and deny the eviction until then.
             _ if is_denied => return Ok(Blocked::new(Block::Denied { message }, now, None)),
+            _ if message.contains("failed calling webhook") => {
+                return Ok(Blocked::new(Block::WebhookFails { message }, now, None));
+            }
             _ if failure.is(FailureCause::DisruptionBudget) => self.of_budgets(pod).await,
             Some(401 | 403) if message.contains("cannot create resource") => return Err(failure),
             _ => None,
@@ -163,9 +166,9 @@ impl<'a> View<'a> {
             && culprit.is_none_or(|culprit| {
                 self.first.pods.iter().all(|old| old.metadata.uid != culprit.metadata.uid)
             });
-        let workload: Option<&Workload> = self.workloads.get(&culprit.unwrap_or(pod).workload_name());
-        let unready: Option<Unready> = match workload {
-            Some(workload) => diagnose(self.server, workload, &BTreeSet::new()).await.ok().flatten(),
+        let object: String = culprit.unwrap_or(pod).workload_name();
+        let unready: Option<Unready> = match self.workloads.get(&object) {
+            Some(workload) => diagnose(self.server, &object, workload, &BTreeSet::new()).await.ok().flatten(),
             None => None,
         };
         let timeout: Option<Duration> = match (&unready, culprit) {

@@ -125,8 +125,9 @@ impl<'a> Drain<'a> {
             // One more workload, unless too many are waiting for their replacements.
             let now: Offset = self.now();
             let moving: usize = self.subjects.iter().filter(|subject| subject.is_moving(now)).count();
-            let next: Option<usize> =
-                self.subjects[self.begun..].iter_mut().position(|subject| subject.targets(false).next().is_some());
+            let next: Option<usize> = self.subjects[self.begun..]
+                .iter_mut()
+                .position(|subject| subject.targets(false).next().is_some());
             self.begun += next.filter(|_| moving < MOVING).map_or(0, |index| index + 1);
             self.evict(false).await?;
             self.follow_for(RETRY).await?;
@@ -159,7 +160,8 @@ impl<'a> Drain<'a> {
         let (api, clock) = (&ObjectApi::new(self.server), self.request.now);
         let pods = self.subjects[..self.begun].iter_mut().flat_map(|subject| subject.targets(dry_run));
         let due: Vec<&mut Target<'a>> = pods.filter(|pod| pod.is_due()).collect();
-        let evictions: Vec<_> = due.iter().map(|pod| send(api, pod.object, dry_run || pod.stays, clock)).collect();
+        let evictions: Vec<_> =
+            due.iter().map(|pod| send(api, pod.object, dry_run || pod.stays, clock)).collect();
         let responses: Vec<(Offset, Result<(), Failure>)> =
             stream::iter(evictions).buffered(PARALLEL).collect().await;
         let mut view = View::new(self.server, self.first, &self.watch, &self.workloads, !dry_run);

@@ -80,6 +80,8 @@ impl<'a> Subject<'a> {
                     ready: before.ready().count(),
                     is_unmanaged: !before.is_maintained(),
                     has_pre_stop: example.has_pre_stop(),
+                    sleep: Span::seconds(example.pre_stop_sleep().into()),
+                    early_sidecar: example.early_sidecar().cloned(),
                     has_readiness_probe: example
                         .spec
                         .containers
@@ -168,7 +170,8 @@ impl<'a> Subject<'a> {
         (self.log.unready, self.is_starting) = (None, false);
         if is_incomplete {
             let last_gone: Offset = self.pods().filter_map(|pod| pod.log.gone).max().unwrap_or_default();
-            self.log.unready = diagnose(server, current, &BTreeSet::new()).await.ok().flatten();
+            self.log.unready =
+                diagnose(server, &self.log.object, current, &BTreeSet::new()).await.ok().flatten();
             let was_unready =
                 |name: &String| self.before.pods.iter().any(|pod| pod.name == *name && !pod.is_ready);
             let are_others_ready: bool =

@@ -280,8 +280,7 @@ impl<'w> Loss<'w> {
     }
 }
 
-const FENCE: &str =
-    "Automate the taint node.kubernetes.io/out-of-service for nodes that are off, or check whether it supports a replica elsewhere";
+const FENCE: &str = "Automate the taint node.kubernetes.io/out-of-service for nodes that are off, or check whether it supports a replica elsewhere";
 const SPREAD_PLANES: &str = "Run three control plane nodes, in different zones if there are any";
 const TEST: &str = "Test it with the experiment failover/eviction";
 

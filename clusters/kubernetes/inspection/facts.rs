@@ -316,12 +316,14 @@ impl Facts {
 
     async fn read_leases(&mut self, cluster: &KubernetesCluster) {
         let provisioners = self.workloads.values().filter(|workload| workload.is_provisioner);
-        let paths = BTreeSet::from_iter(provisioners.map(|workload| &workload.namespace)).into_iter().map(|name| {
-            (name.clone(), format!("/apis/coordination.k8s.io/v1/namespaces/{name}/leases"))
-        });
+        let paths = BTreeSet::from_iter(provisioners.map(|workload| &workload.namespace))
+            .into_iter()
+            .map(|name| (name.clone(), format!("/apis/coordination.k8s.io/v1/namespaces/{name}/leases")));
         for (namespace, leases) in get_all(cluster, paths.collect()).await.0 {
-            let seconds = items(&leases["items"]).filter_map(|lease| lease["spec"]["leaseDurationSeconds"].as_u64());
-            self.longest_leases.extend(seconds.max().map(|seconds| (namespace, Duration::from_secs(seconds))));
+            let seconds =
+                items(&leases["items"]).filter_map(|lease| lease["spec"]["leaseDurationSeconds"].as_u64());
+            self.longest_leases
+                .extend(seconds.max().map(|seconds| (namespace, Duration::from_secs(seconds))));
         }
     }
 

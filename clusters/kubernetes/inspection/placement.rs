@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use recoup_model::{
-    cluster::{forecast::Fate, function::ClusterFunction::{self, *}, workloads::WorkloadClass},
+    cluster::{
+        forecast::Fate,
+        function::ClusterFunction::{self, *},
+        workloads::WorkloadClass,
+    },
     humanize,
     time::Span,
 };
@@ -54,7 +58,8 @@ impl Provider {
 
     /// Says what waits without the pods, if the risk of losing them is [minor](recoup_model::cluster::risk::Risk::minor).
     pub fn minor_effect(&self, facts: &Facts, object: &str) -> Option<String> {
-        let forecast = facts.forecasts.iter().find(|forecast| forecast.object == object && forecast.zone.is_none());
+        let forecast =
+            facts.forecasts.iter().find(|forecast| forecast.object == object && forecast.zone.is_none());
         let moves: Option<String> = match forecast.map(|forecast| forecast.fate) {
             Some(Fate::Moves(Span(time))) => {
                 Some(format!(", and Kubernetes moves it after about {} min", time.as_secs().div_ceil(60)))
@@ -81,26 +86,28 @@ impl Provider {
 /// The providers by object. A Service counts as the workload behind it, so that one cause has one entry.
 pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
     let mut all: BTreeMap<String, Provider> = BTreeMap::new();
-    let mut add = |service: &Value, title: String, functions: &[ClusterFunction], extension: Option<&Extension>| {
-        let (namespace, name) = key(service);
-        let Some(pods) =
-            facts.backends.get(&key(service)).filter(|pods| pods.iter().any(|pod| !pod.node.is_empty()))
-        else {
-            return;
+    let mut add =
+        |service: &Value, title: String, functions: &[ClusterFunction], extension: Option<&Extension>| {
+            let (namespace, name) = key(service);
+            let Some(pods) =
+                facts.backends.get(&key(service)).filter(|pods| pods.iter().any(|pod| !pod.node.is_empty()))
+            else {
+                return;
+            };
+            let owner = facts.workloads.iter().find(|(_, workload)| {
+                workload.namespace == namespace
+                    && pods.iter().all(|pod| workload.pods.iter().any(|own| own.name == pod.name))
+            });
+            let provider = all
+                .entry(owner.map_or_else(|| format!("Service {namespace}/{name}"), |(name, _)| name.clone()))
+                .or_default();
+            provider.nodes = pods.iter().map(|pod| pod.node.clone()).collect();
+            provider.add(Some(title), functions, extension.map(Extension::object));
+            provider.is_essential |= extension.is_none_or(|extension| !guards_only_own_objects(extension));
+            // The servers of DNS and of ingress traffic derive all their state from the API.
+            provider.supports_replicas |=
+                extension.is_none() || owner.is_some_and(|(_, workload)| workload.elects_leader);
         };
-        let owner = facts.workloads.iter().find(|(_, workload)| {
-            workload.namespace == namespace
-                && pods.iter().all(|pod| workload.pods.iter().any(|own| own.name == pod.name))
-        });
-        let provider = all
-            .entry(owner.map_or_else(|| format!("Service {namespace}/{name}"), |(name, _)| name.clone()))
-            .or_default();
-        provider.nodes = pods.iter().map(|pod| pod.node.clone()).collect();
-        provider.add(Some(title), functions, extension.map(Extension::object));
-        provider.is_essential |= extension.is_none_or(|extension| !guards_only_own_objects(extension));
-        // The servers of DNS and of ingress traffic derive all their state from the API.
-        provider.supports_replicas |= extension.is_none() || owner.is_some_and(|(_, workload)| workload.elects_leader);
-    };
     for service in &facts.dns_services {
         add(&service["metadata"], "the cluster's DNS".to_owned(), &[Dns, NewNames, NewPods], None);
     }
@@ -146,9 +153,23 @@ pub(super) fn intercepts(webhook: &Value, group: &str, resource: &str) -> bool {
 /// Whether an extension affects only custom resources.
 fn guards_only_own_objects(extension: &Extension) -> bool {
     const BUILT_IN: [&str; 17] = [
-        "admissionregistration", "apiextensions", "apiregistration", "authentication", "authorization", "certificates",
-        "coordination", "discovery", "events", "flowcontrol.apiserver", "networking", "node", "rbac.authorization",
-        "resource", "scheduling", "storage", "storagemigration",
+        "admissionregistration",
+        "apiextensions",
+        "apiregistration",
+        "authentication",
+        "authorization",
+        "certificates",
+        "coordination",
+        "discovery",
+        "events",
+        "flowcontrol.apiserver",
+        "networking",
+        "node",
+        "rbac.authorization",
+        "resource",
+        "scheduling",
+        "storage",
+        "storagemigration",
     ];
     // The group of a custom resource must have a dot.
     let is_custom = |group: &str| {

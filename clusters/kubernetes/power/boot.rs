@@ -52,9 +52,9 @@ impl KubernetesCluster {
     pub(super) async fn kernel_responds(&self, power: &DriverPower, node: &str) -> bool {
         let own = || self.sender_pod.client.direct_address(self.node(node).ok()?.address);
         let Some(address): Option<SocketAddr> = power.api_server_of(node).or_else(own) else { return false };
-        let responds: bool = timeout(LIMIT, TcpStream::connect(address))
-            .await
-            .is_ok_and(|connected| connected.err().is_none_or(|error| error.kind() == ErrorKind::ConnectionRefused));
+        let responds: bool = timeout(LIMIT, TcpStream::connect(address)).await.is_ok_and(|connected| {
+            connected.err().is_none_or(|error| error.kind() == ErrorKind::ConnectionRefused)
+        });
         let mut all = power.while_off();
         let signs: &mut Signs = all.entry(node.to_owned()).or_default();
         signs.was_silent |= !responds;

@@ -173,7 +173,9 @@ fn daemon_image(nodes: &[Node], pods: &[Pod]) -> Option<String> {
         .filter(|pod| pod.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Running"))
     {
         // OpenShift gives every pod such a Secret for its internal registry.
-        let is_public = |spec: &&PodSpec| spec.image_pull_secrets.iter().flatten().all(|secret| secret.name.contains("-dockercfg-"));
+        let is_public = |spec: &&PodSpec| {
+            spec.image_pull_secrets.iter().flatten().all(|secret| secret.name.contains("-dockercfg-"))
+        };
         let spec = pod.spec.iter().filter(is_public);
         for image in spec.flat_map(|spec| &spec.containers).filter_map(|container| container.image.as_ref()) {
             users.entry(image).or_default().extend(node_of(pod));

@@ -260,7 +260,12 @@ impl LiveJudge {
             gaps: timeline.plan.discovery.gaps.clone(),
             workloads,
             requests,
-            boots: timeline.steps.values().flat_map(|trace| &trace.boots).map(|(boot, _)| boot.clone()).collect(),
+            boots: timeline
+                .steps
+                .values()
+                .flat_map(|trace| &trace.boots)
+                .map(|(boot, _)| boot.clone())
+                .collect(),
         };
         let risks: Vec<RiskResult> = crate::risks::results(timeline, result, cluster, &coverage);
         (!(coverage.is_empty() && risks.is_empty())).then_some((coverage, risks))

@@ -46,7 +46,12 @@ pub(crate) struct StreamOutage {
 
 impl StreamOutage {
     /// An outage that lasts for the entire phase, and that something other than a stream has shown.
-    pub fn throughout(function: ClusterFunction, phase: OutagePhase, from: Offset, to: Offset) -> StreamOutage {
+    pub fn throughout(
+        function: ClusterFunction,
+        phase: OutagePhase,
+        from: Offset,
+        to: Offset,
+    ) -> StreamOutage {
         StreamOutage {
             function,
             phase,
@@ -67,7 +72,9 @@ pub(crate) fn named_in(timeline: &Timeline, error: &str) -> Vec<String> {
     let mention = |object: &str| {
         Some(match object.split_once(' ')? {
             ("Webhook", name) => format!("webhook \"{name}\""),
-            ("APIService", name) => name.split_once('.').map(|(version, group)| format!("{group}/{version}"))?,
+            ("APIService", name) => {
+                name.split_once('.').map(|(version, group)| format!("{group}/{version}"))?
+            }
             ("ConversionWebhook", name) => {
                 name.split_once('/').map(|(namespace, service)| format!("//{service}.{namespace}.svc"))?
             }
@@ -148,7 +155,8 @@ pub(crate) fn predicts(risk: &Risk, nodes: &[&String], outage: &StreamOutage) ->
     let fits_error: bool =
         outage.blamed.is_empty() || outage.blamed.iter().any(|object| risk.affects.contains(object));
     let is_of_loss: bool = matches!(risk.trigger, RiskTrigger::NodeLoss(_) | RiskTrigger::ApiServerLoss(_));
-    let fits_time: bool = !is_of_loss || outage.failing.is_none_or(|(first, _)| first <= outage.from.plus(ONSET));
+    let fits_time: bool =
+        !is_of_loss || outage.failing.is_none_or(|(first, _)| first <= outage.from.plus(ONSET));
     is_predicted && fits_error && fits_time && !nodes.is_empty() && applies_in(risk, outage.phase)
 }
 

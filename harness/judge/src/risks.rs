@@ -301,10 +301,18 @@ pub(crate) fn results(
             (outage.phase, outage.function, outage.recovered, std::cmp::Reverse(outage.duration))
         });
         caused.dedup_by_key(|outage| (outage.phase, outage.function));
-        let outages = caused.iter().map(|outage @ &StreamOutage { function, phase, duration, recovered, .. }| {
-            let tolerated: bool = tolerates(timeline, &risk, outage);
-            FunctionOutage { experiment: result.id.clone(), function, phase, duration, recovered, tolerated }
-        });
+        let outages =
+            caused.iter().map(|outage @ &StreamOutage { function, phase, duration, recovered, .. }| {
+                let tolerated: bool = tolerates(timeline, &risk, outage);
+                FunctionOutage {
+                    experiment: result.id.clone(),
+                    function,
+                    phase,
+                    duration,
+                    recovered,
+                    tolerated,
+                }
+            });
         let mut tested = RiskResult { outages: outages.collect(), ..RiskResult::untested(&risk, cluster) };
         match if caused.is_empty() { was_measured(&risk, timeline, result) } else { Ok(()) } {
             Ok(()) => tested.tested_on = nodes,

@@ -305,6 +305,7 @@ mod tests {
     #[test]
     fn whatever_could_select_another_host_or_action_is_rejected_at_its_location() {
         for (rest, expected) in [
+            ("bootTimeout: 1s\nnodes: {a: {plug: 1}}", "between 10s and 2h"),
             ("nodes: {a: {plug: '1,2'}}", "several hosts"),
             ("nodes: {a: {plug: \"1\\naction=reboot\"}}", "line break"),
             ("nodes: {a: {plug: 1, action: reboot}}", "recoup selects what the agent does"),

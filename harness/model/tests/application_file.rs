@@ -11,9 +11,17 @@ fn load(spec: &str) -> Result<ApplicationFile, SuiteError> {
 }
 
 #[test]
+fn an_installed_application_needs_only_streams() {
+    assert!(load(STREAM).unwrap().spec.assertions.is_empty());
+    let empty = "{apiVersion: recoup/v1, kind: Application, metadata: {name: shop}, spec: {}}";
+    assert!(
+        ApplicationFile::load("shop.yaml", empty).unwrap_err().to_string().contains("has nothing to test")
+    );
+}
+
+#[test]
 fn mistakes_are_reported_with_their_location() {
     for (spec, problem) in [
-        ("", "has nothing to test"),
         ("assertions: [gap: {of: shpo, max: 1s}]", "no stream matches \"shpo\""),
         ("assertions: [gap: {of: api/read/lb/*, max: 1s}]", "is only allowed in an Experiment"),
         ("assertions: [noLostWrites]", "is only allowed in an Experiment"),

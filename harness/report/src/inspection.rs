@@ -91,11 +91,12 @@ pub fn inspection_text(inspection: &Inspection, lists_all: bool) -> String {
     };
     let mut shown: Vec<&Risk> = inspection.risks.iter().filter(|risk| !risk.is_forecast()).collect();
     shown.sort_by_key(|risk| risk.minor);
-    let risks = group(shown.into_iter().map(|risk| (&risk.rule, risk))).into_iter().flat_map(|(rule, own)| {
-        let more: Option<String> = (own.len() > limit)
-            .then(|| format!("and {} more of the rule {rule}; --verbose lists all", own.len() - limit));
-        own.into_iter().take(limit).map(describe).chain(more)
-    });
+    let risks =
+        group(shown.into_iter().map(|risk| (&risk.rule, risk))).into_iter().flat_map(|(rule, own)| {
+            let more: Option<String> = (own.len() > limit)
+                .then(|| format!("and {} more of the rule {rule}; --verbose lists all", own.len() - limit));
+            own.into_iter().take(limit).map(describe).chain(more)
+        });
     lines.splice(1..1, risks);
     lines.join("\n") + "\n\n"
 }

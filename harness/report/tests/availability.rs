@@ -205,6 +205,7 @@ pub fn add_risk(
         phase: OutagePhase::DuringFault,
         duration: Span::seconds(60),
         recovered: false,
+        tolerated: false,
     };
     let (tested_on, outages) =
         (if tested { nodes } else { Vec::new() }, Vec::from_iter(confirmed.then_some(outage)));

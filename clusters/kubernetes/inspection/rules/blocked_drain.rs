@@ -30,10 +30,9 @@ fn check(facts: &Facts) -> Vec<Finding> {
                 ),
                 "Repair those pods",
             ),
-            None => (
-                "allows no disruption, although all its pods are ready".to_owned(),
-                "Set maxUnavailable: 1",
-            ),
+            None => {
+                ("allows no disruption, although all its pods are ready".to_owned(), "Set maxUnavailable: 1")
+            }
         };
         found.push(Finding::new(
             object,

@@ -41,10 +41,13 @@ fn check(facts: &Facts) -> Vec<Finding> {
     if let Some((host, addresses)) = &facts.own_server
         && let Some(server) = facts.control_planes().chain(&facts.controllers).find(|server| {
             addresses.contains(&server.address)
-                && addresses.iter().all(|other| *other == server.address || other.is_ipv4() != server.address.is_ipv4())
+                && addresses
+                    .iter()
+                    .all(|other| *other == server.address || other.is_ipv4() != server.address.is_ipv4())
         })
     {
-        let evidence: String = format!("Your kubeconfig names only {host}, the API server of {}", server.name);
+        let evidence: String =
+            format!("Your kubeconfig names only {host}, the API server of {}", server.name);
         let fix: &str = "Give its users a load balancer or a virtual IP in front of all API servers";
         let trigger = RiskTrigger::ApiServerLoss(vec![ClusterFunction::Api]);
         found.push(Finding::new("kubeconfig", trigger, [&server.name], evidence, fix));
@@ -84,11 +87,14 @@ mod tests {
 
     #[test]
     fn the_kubeconfig_of_the_user_must_not_name_one_server() {
-        for (addresses, expected) in
-            [(&["10.0.0.9"][..], ""), (&["10.0.0.2"], "single-api-server cp2"), (&["10.0.0.1", "10.0.0.2"], "")]
-        {
+        for (addresses, expected) in [
+            (&["10.0.0.9"][..], ""),
+            (&["10.0.0.2"], "single-api-server cp2"),
+            (&["10.0.0.1", "10.0.0.2"], ""),
+        ] {
             let mut facts = cluster("", "");
-            facts.own_server = Some(("api".into(), addresses.iter().map(|address| address.parse().unwrap()).collect()));
+            facts.own_server =
+                Some(("api".into(), addresses.iter().map(|address| address.parse().unwrap()).collect()));
             assert_eq!(risks(&facts), expected);
         }
     }

@@ -36,7 +36,9 @@ fn check(facts: &Facts) -> Vec<Finding> {
             let (evidence, fix) = provider.describe(&object, &format!("on {node}"));
             let trigger = RiskTrigger::NodeLoss(provider.functions.clone());
             let effect: Option<String> = provider.minor_effect(facts, &object);
-            found.push(Finding::new(object, trigger, [node], evidence, fix).affects(provider.objects).minor(effect));
+            found.push(
+                Finding::new(object, trigger, [node], evidence, fix).affects(provider.objects).minor(effect),
+            );
         }
     }
     for (extension, webhook) in facts.admission_webhooks() {
@@ -79,10 +81,19 @@ fn check(facts: &Facts) -> Vec<Finding> {
 mod tests {
     use crate::kubernetes::inspection::example::*;
     use crate::kubernetes::{
-        discovery::{extensions::Extension, workloads::{example, group}},
+        discovery::{
+            extensions::Extension,
+            workloads::{example, group},
+        },
         inspection::find_risks,
     };
-    use recoup_model::{cluster::{forecast::{Fate, Forecast}, function::ClusterFunction::*}, time::Span};
+    use recoup_model::{
+        cluster::{
+            forecast::{Fate, Forecast},
+            function::ClusterFunction::*,
+        },
+        time::Span,
+    };
     use serde_json::json;
 
     #[test]
@@ -137,7 +148,9 @@ mod tests {
 
     #[test]
     fn an_add_on_gets_the_advice_to_add_a_replica_only_if_it_elects_a_leader() {
-        for (flag, expected) in [("--port=1", "Check"), ("--leader-elect=false", "Check"), ("--leader-elect", "Run two")] {
+        for (flag, expected) in
+            [("--port=1", "Check"), ("--leader-elect=false", "Check"), ("--leader-elect", "Run two")]
+        {
             let pod = json!({
                 "metadata": {"namespace": "kube-system", "name": "a", "ownerReferences": [{"kind": "ReplicaSet", "name": "a", "controller": true}]},
                 "spec": {"nodeName": "cp2", "containers": [{"args": [flag]}]},

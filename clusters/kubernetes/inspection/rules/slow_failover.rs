@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn the_lease_of_a_replicated_provisioner_is_a_risk_that_users_can_accept() {
         let mut facts = cluster("", "");
-        facts.workloads = example(&["ceph ReplicaSet csi-provisioner-abc cp1", "ceph ReplicaSet csi-provisioner-abc cp2"]);
+        facts.workloads =
+            example(&["ceph ReplicaSet csi-provisioner-abc cp1", "ceph ReplicaSet csi-provisioner-abc cp2"]);
         for (seconds, expected) in [(15, ""), (137, "slow-failover cp1 cp2")] {
             facts.longest_leases.insert("ceph".into(), std::time::Duration::from_secs(seconds));
             assert_eq!(risks(&facts), expected);

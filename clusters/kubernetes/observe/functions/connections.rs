@@ -120,6 +120,7 @@ impl Route {
             Some(status) if GATEWAY_ERRORS.contains(&status) => {
                 Err(Failure::answered(status, "from a proxy"))
             }
+            Some(status @ 500..) => Ok(Observed::ServerError { status }),
             Some(_) => Ok(Observed::Answered),
             None => Err(failure),
         })

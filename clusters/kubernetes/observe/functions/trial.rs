@@ -86,7 +86,8 @@ impl KubernetesCluster {
                 && self.fingerprint.hosts_with_role(NodeRole::ControlPlane).next().is_none()
                 && self.observer.outcomes.known(observation).is_some()
             {
-                (gap.state, gap.why) = (GapState::Absent, "the provider signs no client certificates".to_owned());
+                (gap.state, gap.why) =
+                    (GapState::Absent, "the provider signs no client certificates".to_owned());
             }
             Some((observation.clone(), gap))
         });

@@ -120,10 +120,12 @@ pub(super) async fn open_all<R: Send>(
             service.spec.as_ref().and_then(|spec| spec.external_traffic_policy.as_deref());
         let is_external: bool = entry == Entry::LoadBalancer;
         let is_local: bool = is_external && policy == Some("Local");
+        let publishes_unready: bool =
+            service.spec.as_ref().is_some_and(|spec| spec.publish_not_ready_addresses == Some(true));
         let is_elsewhere: bool = pods.iter().all(|pod| Some(&*pod.spec.node_name) != opening.target);
         found.push((
             is_elsewhere,
-            Backend { offering, workload: workload.clone(), class, is_external, is_local },
+            Backend { offering, workload: workload.clone(), class, is_external, is_local, publishes_unready },
             request,
         ));
     }

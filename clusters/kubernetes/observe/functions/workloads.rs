@@ -137,7 +137,9 @@ impl Probe for Workloads {
                     .filter_map(|(object, _)| Some((object.clone(), diagnoses.get(object)?.clone())))
                     .collect();
                 for (object, nodes) in due.into_iter().take(DIAGNOSED) {
-                    let Ok(found) = reader.ask(|server| diagnose(server, &all[&object], &nodes)).await else {
+                    let Ok(found) =
+                        reader.ask(|server| diagnose(server, &object, &all[&object], &nodes)).await
+                    else {
                         break;
                     };
                     known.insert(object, (Instant::now(), found));

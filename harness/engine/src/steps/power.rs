@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use recoup_clusters::{ClusterError, Poll};
-use recoup_model::{record::event::Event, time::{Offset, Span}};
+use recoup_model::{
+    record::event::Event,
+    time::{Offset, Span},
+};
 
 use crate::{
     context::{Context, StepContext},

@@ -5,12 +5,7 @@ use std::time::Duration;
 use recoup_clusters::Poll;
 use recoup_model::{
     actions::{ApiAction, Part},
-    cluster::{
-        drain::Reboot,
-        inventory::Inventory,
-        objects::ObjectRef,
-        quorum::Voters,
-    },
+    cluster::{drain::Reboot, inventory::Inventory, objects::ObjectRef, quorum::Voters},
     faults::{CleanShutdown, Step},
     history::has_condition,
     plan::ResolvedPlan,
@@ -83,7 +78,9 @@ async fn await_ready(context: &Context, node: &str) -> bool {
         let is_running: bool =
             renewed.is_some_and(|renewed| *first.get_or_insert_with(|| renewed.clone()) != renewed);
         if is_running
-            && read(context, &ObjectRef::global("Node", node)).await.is_some_and(|node| has_condition(&node, "Ready"))
+            && read(context, &ObjectRef::global("Node", node))
+                .await
+                .is_some_and(|node| has_condition(&node, "Ready"))
         {
             return true;
         }

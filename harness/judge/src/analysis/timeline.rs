@@ -413,7 +413,9 @@ impl Timeline {
                 let trace = self.trace(*step);
                 if let Some((.., ended)) = trace.undone.iter_mut().rfind(|(other, ..)| other == node) {
                     let duration = Span(at.since(std::mem::replace(ended, at)));
-                    trace.boots.push((Boot { node: node.clone(), duration, responded: *has_responded }, *silent));
+                    trace
+                        .boots
+                        .push((Boot { node: node.clone(), duration, responded: *has_responded }, *silent));
                 }
             }
             Event::LoadStarted { step, began, ended } => {

@@ -17,7 +17,12 @@ use crate::{analysis::timeline::Timeline, risk_prediction::named_in};
 const REFRESH: Duration = Duration::from_secs(90);
 
 /// Whether namespace deletion fails during the fault only because of aggregated APIs that have recently recovered.
-pub(super) fn awaits_refresh(timeline: &Timeline, settings: &Availability, window: Window, course: &Course<'_>) -> bool {
+pub(super) fn awaits_refresh(
+    timeline: &Timeline,
+    settings: &Availability,
+    window: Window,
+    course: &Course<'_>,
+) -> bool {
     let has_just_recovered = |object: String| {
         let observation = Observation::Offering { function: ClusterFunction::AggregatedApis, object };
         timeline.series.iter().filter(|series| series.stream.observation == observation).any(|series| {
@@ -32,6 +37,7 @@ pub(super) fn awaits_refresh(timeline: &Timeline, settings: &Availability, windo
     {
         return false;
     }
-    let blamed: Vec<String> = course.typical_error().map(|error| named_in(timeline, &error)).unwrap_or_default();
+    let blamed: Vec<String> =
+        course.typical_error().map(|error| named_in(timeline, &error)).unwrap_or_default();
     !blamed.is_empty() && blamed.into_iter().all(has_just_recovered)
 }

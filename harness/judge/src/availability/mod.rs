@@ -139,7 +139,12 @@ fn courses<'s>(
 }
 
 /// The outage of a stream that has missed its budget, or is failing during a fault.
-fn outage_of(timeline: &Timeline, course: &Course<'_>, settings: &Availability, window: Window) -> Option<StreamOutage> {
+fn outage_of(
+    timeline: &Timeline,
+    course: &Course<'_>,
+    settings: &Availability,
+    window: Window,
+) -> Option<StreamOutage> {
     let is_failing: bool = course.verdict == Verdict::Inconclusive
         && course.has_failed
         && !course.is_proven
@@ -204,8 +209,8 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
     let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window).unwrap_or_default();
     let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
         let outage: StreamOutage = outage_of(timeline, &course, settings, window)?;
-        let counts: bool = course.verdict == Verdict::Fail
-            && !is_tolerated(timeline, settings, window, &course);
+        let counts: bool =
+            course.verdict == Verdict::Fail && !is_tolerated(timeline, settings, window, &course);
         (has_failed && counts || accepting(timeline, &outage).is_some()).then_some(outage)
     });
     let lost = lost_data(timeline, settings, window).into_iter();
@@ -254,7 +259,9 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     };
     let mut accepted: Option<(&Risk, Span)> = None;
     let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
-    let is_excused = |course: &mut Course<'_>| course.verdict != Verdict::Pass && is_tolerated(timeline, settings, window, course);
+    let is_excused = |course: &mut Course<'_>| {
+        course.verdict != Verdict::Pass && is_tolerated(timeline, settings, window, course)
+    };
     let tolerated: Option<Duration> = courses.extract_if(.., is_excused).map(|course| course.outage).max();
     courses.retain(|course| {
         let outage: Option<StreamOutage> = outage_of(timeline, course, settings, window);
@@ -269,7 +276,11 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     if let Some(error) = missing_machine(timeline, settings, window) {
         let detail = format!("{} failed: {error}", settings.title());
         let measure = Some(Measure::Censored { more_than: Span(window.to.since(window.from)) });
-        return Ok(AssertionOutcome { error: Some(error), measure, ..AssertionOutcome::new(Verdict::Fail, detail) });
+        return Ok(AssertionOutcome {
+            error: Some(error),
+            measure,
+            ..AssertionOutcome::new(Verdict::Fail, detail)
+        });
     }
     let of_streams: Option<AssertionOutcome> = describe(timeline, settings, window, &courses);
     let has_failed: bool = of_streams.as_ref().is_some_and(|outcome| outcome.verdict == Verdict::Fail);

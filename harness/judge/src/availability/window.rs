@@ -49,7 +49,8 @@ impl Window {
                 .and_then(|trace| trace.undone_at())
                 .ok_or(MissingData::NoFaultEnd)?;
             let others = timeline.steps.iter().filter(|(number, _)| **number != step);
-            let to: Offset = others.filter_map(|(_, trace)| trace.lasted_until()).min().unwrap_or(timeline.ended());
+            let to: Offset =
+                others.filter_map(|(_, trace)| trace.lasted_until()).min().unwrap_or(timeline.ended());
             return Ok(Window {
                 from,
                 to,

@@ -214,7 +214,8 @@ impl<'r> ClusterResults<'r> {
         let is_here = |risk: &&&RiskResult| {
             let mut outages = risk.outages.iter();
             risk.is_tolerated()
-                && outages.any(|outage| row.covers(function, &outage.experiment, outage.function, outage.phase))
+                && outages
+                    .any(|outage| row.covers(function, &outage.experiment, outage.function, outage.phase))
         };
         let is_accepted: Option<bool> =
             self.risks.iter().filter(is_here).map(|risk| risk.risk.accepted.is_some()).min();

@@ -6,7 +6,7 @@ use recoup_model::{
     cluster::{
         discovery::Backend,
         drain::{DrainLog, DrainedPod, DrainedWorkload, Unready},
-        observation::FailureClass,
+        observation::{FailureClass, Observed},
         workloads::WorkloadClass,
     },
     humanize,
@@ -153,6 +153,14 @@ pub(super) fn stopping(workload: &DrainedWorkload, first: Offset) -> impl Iterat
     })
 }
 
+/// The status of a response that is a server error.
+pub(super) fn server_error(attempt: &Attempt) -> Option<u16> {
+    match attempt.response()? {
+        Observed::ServerError { status } => Some(*status),
+        _ => None,
+    }
+}
+
 /// Why the requests of one period `failed`. With `is_only_external`, the Service's cluster IP worked meanwhile.
 pub(super) fn of_requests(
     log: &DrainLog,
@@ -180,7 +188,26 @@ pub(super) fn of_requests(
     if is_down(workload, period) || !stopping.is_empty() && workload.ready <= 1 && is_single {
         return of_outage(workload, period);
     }
-    let explanation: Explanation = if is_premature {
+    let is_server_error: bool = failed.iter().any(|attempt| server_error(attempt).is_some());
+    let explanation: Explanation = if backend.publishes_unready
+        && workload.pods.iter().any(|pod| pod.evicted.is_some())
+    {
+        Explanation::new(
+            DrainCause::PublishesUnready,
+            "the Service has publishNotReadyAddresses, so pods get requests while they start and stop",
+            "Give clients a Service without that setting, and let the peers find each other through a headless one",
+        )
+    } else if let Some(name) =
+        workload.early_sidecar.as_ref().filter(|_| is_server_error && !stopping.is_empty())
+    {
+        Explanation::new(
+            DrainCause::SidecarExitsFirst,
+            format!(
+                "its container {name} stops at once, while the server sleeps in its preStop hook and gets requests"
+            ),
+            "Make that container a native sidecar: an init container with `restartPolicy: Always`",
+        )
+    } else if is_premature {
         let why: &str =
             "its pods have no readiness probe, so a replacement got requests before it was listening";
         Explanation::new(

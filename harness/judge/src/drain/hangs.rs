@@ -72,6 +72,12 @@ pub(super) fn find(workload: &DrainedWorkload, log: &DrainLog) -> Option<Found> 
             format!("its eviction is denied: {message}"),
             "Change that webhook or policy, or do what its message asks before a drain",
         ),
+        Block::WebhookFails { message } => Explanation::new(
+            DrainCause::WebhookFails,
+            format!("a webhook must admit its eviction, but does not respond: {message}"),
+            "Repair that webhook, or remove its configuration if its software is gone",
+        )
+        .or_delay(Failure::unrecovered(interval)),
         Block::Finalizers { names } => Explanation::new(
             DrainCause::Finalizer,
             format!("it has exited, but nothing removes its finalizer {}", humanize::list(names)),

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::{
-        discovery::Backend, drain::DrainLog, function::ClusterFunction, observation::FailureClass,
+        discovery::Backend,
+        drain::{DrainLog, DrainedWorkload},
+        function::ClusterFunction,
+        observation::FailureClass,
         workloads::WorkloadClass,
     },
     humanize,
@@ -15,7 +18,7 @@ use recoup_model::{
 
 use super::{
     Found,
-    causes::{Explanation, Period, of_reboot, of_requests, stopping},
+    causes::{Explanation, Period, of_reboot, of_requests, server_error, stopping},
     verdict,
 };
 use crate::analysis::{
@@ -81,13 +84,18 @@ impl<'t> Traffic<'t> {
         let times =
             during.iter().filter(|(_, is_keep_alive)| !is_keep_alive).map(|(attempt, _)| attempt.sent);
         let times: Vec<Offset> = [from].into_iter().chain(times).chain([last]).collect();
+        // Such a Service may select pods that reject the request by design, such as standbys.
+        let has_errors: bool = baseline.iter().any(|(attempt, _)| server_error(attempt).is_some());
+        let has_failed = |attempt: &Attempt| {
+            attempt.response().is_none() || !has_errors && server_error(attempt).is_some()
+        };
         Some(Traffic {
             backend,
             sent: during.len(),
             is_blind: times.windows(2).any(|pair| pair[1].since(pair[0]) > BLIND),
             period: rate.period.0,
             is_noisy: baseline.iter().any(|(attempt, _)| attempt.response().is_none()),
-            failed: during.into_iter().filter(|(attempt, _)| attempt.response().is_none()).collect(),
+            failed: during.into_iter().filter(|(attempt, _)| has_failed(attempt)).collect(),
         })
     }
 
@@ -102,8 +110,17 @@ impl<'t> Traffic<'t> {
                     .flat_map(|workload| stopping(workload, attempt.sent))
                     .any(|pod| pod.was_killed)
         };
-        let noticed =
-            self.failed.iter().filter(|(attempt, is_keep_alive)| !(*is_keep_alive && is_retried(attempt)));
+        // A server that knows of its shutdown may fail its readiness probe on purpose, and still serve its clients.
+        let is_deliberate = |attempt: &Attempt| {
+            let knows = |workload: &DrainedWorkload| {
+                let mut evictions = stopping(workload, attempt.sent).filter_map(|pod| pod.evicted);
+                evictions.any(|evicted| attempt.done >= evicted.plus(workload.sleep.0))
+            };
+            server_error(attempt).is_some() && !self.backend.publishes_unready && own.clone().any(knows)
+        };
+        let noticed = (self.failed.iter()).filter(|(attempt, is_keep_alive)| {
+            !(*is_keep_alive && is_retried(attempt) || is_deliberate(attempt))
+        });
         noticed.map(|(attempt, _)| *attempt).collect()
     }
 
@@ -146,7 +163,7 @@ pub(super) fn findings(
             let length = Span(periods.iter().map(|(_, length, _)| *length).sum());
             let classes = distinct(failed.iter().filter_map(|attempt| match attempt.outcome {
                 AttemptStatus::Bad(class) => Some(class.to_string()),
-                _ => None,
+                _ => server_error(attempt).map(|status| format!("status {status}")),
             }));
             let verdict: Verdict = match verdict(timeline, own.backend.class == WorkloadClass::MeantToSurvive)
             {

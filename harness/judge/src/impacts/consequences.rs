@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use recoup_model::{
     action::Process::{self, Etcd, KubeApiserver, KubeControllerManager, KubeScheduler},
-    cluster::{function::ClusterFunction, observation::{Endpoint, Observation, holder_node}},
+    cluster::{
+        function::ClusterFunction,
+        observation::{Endpoint, Observation, holder_node},
+    },
     faults::Effect,
     time::Offset,
 };
@@ -289,13 +292,22 @@ fn of_lost_nodes<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
 /// After a boot, the kubelet can start no pod until the network plugin works. The function `pod-network` has a budget
 /// for that.
 fn of_boots<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
-    for (number, _, trace) in timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops)) {
+    for (number, _, trace) in
+        timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops))
+    {
         for (node, _, from) in trace.into_iter().flat_map(|trace| &trace.undone) {
-            let own = Observation::Function { function: ClusterFunction::PodNetwork, node: Some(node.clone()) };
+            let own =
+                Observation::Function { function: ClusterFunction::PodNetwork, node: Some(node.clone()) };
             let streams = timeline.series.iter().filter(|series| series.stream.observation == own);
             if let Some((_, ended, _)) = streams.flat_map(responses).find(|(sent, ..)| sent > from) {
-                Declaration { impacts, origin: Origin::Step(number), nodes: Nodes::only(node), from: *from, ended }
-                    .here(Component::Process(Process::Kubelet), &[Delay], STARTUP);
+                Declaration {
+                    impacts,
+                    origin: Origin::Step(number),
+                    nodes: Nodes::only(node),
+                    from: *from,
+                    ended,
+                }
+                .here(Component::Process(Process::Kubelet), &[Delay], STARTUP);
             }
         }
     }

@@ -72,6 +72,8 @@ pub struct Scenario {
     pub takes: Vec<(String, Latency)>,
     /// Records to add to the generated ones.
     pub more: Vec<Record>,
+    /// The message of each failed attempt.
+    pub error: &'static str,
     pub effective: bool,
     pub evidence: bool,
     pub before: Vec<String>,
@@ -109,6 +111,7 @@ impl Scenario {
             observed: Vec::new(),
             takes: Vec::new(),
             more: Vec::new(),
+            error: "",
             effective: true,
             evidence: true,
             before: Vec::new(),
@@ -242,7 +245,7 @@ impl Scenario {
                     sent: at(t),
                     done: at(done),
                     observed: observed.as_ref().ok().cloned(),
-                    failure: observed.err().map(|class| Failure::new(class, "")),
+                    failure: observed.err().map(|class| Failure::new(class, self.error)),
                 };
                 records.push(Record { at: at(done), event: Event::Sample(sample) });
                 n += 1;

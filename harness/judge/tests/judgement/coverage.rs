@@ -30,7 +30,7 @@ fn risk(rule: &str, trigger: RiskTrigger, nodes: &[&str]) -> Risk {
     Risk { rule: rule.into(), object: "o".into(), evidence: rule.into(), trigger, nodes, ..Risk::default() }
 }
 
-fn loss(rule: &str, function: ClusterFunction) -> Risk {
+pub(super) fn loss(rule: &str, function: ClusterFunction) -> Risk {
     risk(rule, RiskTrigger::NodeLoss(vec![function]), &["cp2"])
 }
 

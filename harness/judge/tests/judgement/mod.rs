@@ -3,6 +3,7 @@
 mod availability;
 mod balance;
 mod common;
+mod consequences;
 mod coverage;
 mod declared;
 mod evidence;

@@ -177,6 +177,7 @@ fn lost_requests_are_measured_and_fail_only_for_a_workload_that_is_meant_to_surv
             class,
             is_external: true,
             is_local: false,
+            publishes_unready: false,
         }];
         let [loss] = &covered(&scenario).0.requests[..] else { panic!("{:?}", covered(&scenario)) };
         assert!(

@@ -36,6 +36,9 @@ pub struct Backend {
     /// Whether this is a load balancer with `externalTrafficPolicy: Local`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_local: bool,
+    /// Whether the Service has `publishNotReadyAddresses`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub publishes_unready: bool,
 }
 
 impl Discovery {

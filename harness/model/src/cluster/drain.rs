@@ -39,6 +39,12 @@ pub struct DrainedWorkload {
     pub is_unmanaged: bool,
     /// Whether a container has a `preStop` hook.
     pub has_pre_stop: bool,
+    /// For how long the server's `preStop` hook only sleeps, so that the server knows nothing of its eviction.
+    #[serde(default)]
+    pub sleep: Span,
+    /// A container without such a hook, which gets SIGTERM while the server sleeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub early_sidecar: Option<String>,
     /// Whether a container has a readiness probe.
     pub has_readiness_probe: bool,
     /// `terminationGracePeriodSeconds`.
@@ -99,6 +105,8 @@ pub enum Block {
     BudgetInUse { budget: String, is_replacement: bool, unready: Option<Unready> },
     /// An admission webhook or policy denies the eviction.
     Denied { message: String },
+    /// The API server cannot call a webhook that must admit the eviction.
+    WebhookFails { message: String },
     /// The eviction fails for another reason.
     Error { message: String },
     /// The grace period is over, but the pod has these finalizers.
@@ -146,7 +154,11 @@ impl Block {
             | Block::InvalidBudget { budget, .. }
             | Block::BudgetInUse { budget, .. } => std::slice::from_ref(budget),
             Block::SeveralBudgets { budgets } => budgets,
-            Block::Denied { .. } | Block::Error { .. } | Block::Finalizers { .. } | Block::Terminating => &[],
+            Block::Denied { .. }
+            | Block::WebhookFails { .. }
+            | Block::Error { .. }
+            | Block::Finalizers { .. }
+            | Block::Terminating => &[],
         }
     }
 }

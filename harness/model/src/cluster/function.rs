@@ -175,7 +175,7 @@ functions! {
         needs: Needs::Nothing, component: None, severity_rank: 1,
     }
     /// The Services and load balancers of those workloads accept ten new connections per second. Any response counts,
-    /// because a server that shuts down may fail its readiness probe on purpose.
+    /// except that `maintainNode` also looks for server errors that no shutdown explains.
     NewConnections {
         key: "new-connections", name: "a new connection", heading: ["new", "connections"],
         group: Group::User, scope: Scope::Objects, attempts: request(100, 2000),

@@ -335,6 +335,8 @@ impl ContainerState {
 pub enum Observed {
     /// A response whose content does not matter.
     Answered,
+    /// A server error in response to the request of a pod's probe. A server that shuts down may send it on purpose.
+    ServerError { status: u16 },
     /// Like `Answered`, on a new connection that took this long to open.
     Connected { after: Span },
     /// A response from an API server. `certificate` is the newest one that was seen at its address.

@@ -70,12 +70,18 @@ pub enum DrainCause {
     ReplacementNotReady,
     /// An admission webhook or policy denies the eviction.
     EvictionDenied,
+    /// The API server cannot call a webhook that must admit the eviction.
+    WebhookFails,
     /// A finalizer keeps the pod.
     Finalizer,
     /// The pod keeps running until the end of its grace period.
     IgnoresSigterm,
     /// The server exits before its endpoint is removed.
     ExitsEarly,
+    /// A container that the server needs exits first.
+    SidecarExitsFirst,
+    /// The Service has `publishNotReadyAddresses`.
+    PublishesUnready,
     /// A replacement gets requests before it listens.
     NoReadinessProbe,
     /// A load balancer with `externalTrafficPolicy: Local` keeps using the node.

@@ -74,10 +74,11 @@ fn of_control_plane(found: &Availability) -> String {
     let accepted: usize = found.accepted.iter().filter(|result| result.risk.accepted.is_some()).count();
     let exceptions = [(accepted, "accepted outage"), (found.accepted.len() - accepted, "minor outage")];
     let exceptions = exceptions.into_iter().filter(|(number, _)| *number > 0);
-    let accepted: String = match humanize::list(exceptions.map(|(number, what)| humanize::count(number, what))) {
-        list if list.is_empty() => list,
-        list => format!("apart from {list}, "),
-    };
+    let accepted: String =
+        match humanize::list(exceptions.map(|(number, what)| humanize::count(number, what))) {
+            list if list.is_empty() => list,
+            list => format!("apart from {list}, "),
+        };
     let reboots: &str = if found.isolated { " Reboots were not tested." } else { "" };
     let broken: String = already_broken(found);
     let sound = format!("{accepted}{SOUND}.{reboots}{broken}");

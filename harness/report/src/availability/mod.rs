@@ -146,11 +146,17 @@ fn bullet(text: &str, width: usize) -> String {
 fn boots(run: &RunResult, found: &Availability) -> Option<String> {
     let all = covered(run, found).flat_map(|(_, coverage)| &coverage.boots);
     let slow = all.filter(|boot| boot.responded && boot.duration >= SLOW_BOOT).map(|boot| {
-        format!("{} {:.0} s", names::nodes(found, std::slice::from_ref(&boot.node)), boot.duration.0.as_secs_f64())
+        format!(
+            "{} {:.0} s",
+            names::nodes(found, std::slice::from_ref(&boot.node)),
+            boot.duration.0.as_secs_f64()
+        )
     });
     let times: String = Vec::from_iter(slow).join(", ");
     (!times.is_empty()).then(|| {
-        format!("From power-on until the machine responded: {times}. The budgets and the table count from then.")
+        format!(
+            "From power-on until the machine responded: {times}. The budgets and the table count from then."
+        )
     })
 }
 
@@ -160,7 +166,9 @@ fn notes(run: &RunResult, found: &Availability, outages: Vec<String>) -> Vec<Str
     let tolerated = found.accepted.iter().map(|RiskResult { risk, outages, .. }| {
         let what: String = describe_outages(outages, when).join("; ");
         match &risk.accepted {
-            Some(why) => format!("Accepted outage: {what}. {}. Reason: {}.", risk.evidence, why.trim_end_matches('.')),
+            Some(why) => {
+                format!("Accepted outage: {what}. {}. Reason: {}.", risk.evidence, why.trim_end_matches('.'))
+            }
             None => format!("Minor outage, which fails only with --strict: {what}. {risk}"),
         }
     });
