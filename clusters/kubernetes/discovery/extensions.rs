@@ -46,6 +46,41 @@ impl Extension {
         }
     }
 
+    /// Whether it affects only custom resources.
+    pub fn guards_only_own_objects(&self) -> bool {
+        const BUILT_IN: [&str; 17] = [
+            "admissionregistration",
+            "apiextensions",
+            "apiregistration",
+            "authentication",
+            "authorization",
+            "certificates",
+            "coordination",
+            "discovery",
+            "events",
+            "flowcontrol.apiserver",
+            "networking",
+            "node",
+            "rbac.authorization",
+            "resource",
+            "scheduling",
+            "storage",
+            "storagemigration",
+        ];
+        // The group of a custom resource must have a dot.
+        let is_custom = |group: &str| {
+            group.contains('.') && !group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name))
+        };
+        match self {
+            // Discovery is incomplete for all clients, and no namespace can be deleted.
+            Extension::Api(_) => false,
+            Extension::Conversion(_) => true,
+            Extension::Admission(webhook) => {
+                items(&webhook["rules"]).flat_map(|rule| items(&rule["apiGroups"])).map(text).all(is_custom)
+            }
+        }
+    }
+
     /// The reference to its Service. Null for a webhook with a URL.
     pub fn service(&self) -> &Value {
         match self {

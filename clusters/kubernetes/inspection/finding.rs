@@ -64,6 +64,11 @@ impl Finding {
         self
     }
 
+    /// Whether the trigger matters on this node.
+    pub fn is_on(&self, node: &str) -> bool {
+        self.risk.nodes.iter().any(|own| own == node)
+    }
+
     /// Sets [`Risk::functions`].
     pub fn breaks(mut self, functions: &[ClusterFunction]) -> Finding {
         self.risk.functions = functions.to_vec();

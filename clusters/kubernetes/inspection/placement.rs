@@ -62,7 +62,7 @@ impl Provider {
             facts.forecasts.iter().find(|forecast| forecast.object == object && forecast.zone.is_none());
         let moves: Option<String> = match forecast.map(|forecast| forecast.fate) {
             Some(Fate::Moves(Span(time))) => {
-                Some(format!(", and Kubernetes moves it after about {} min", time.as_secs().div_ceil(60)))
+                Some(format!(", and Kubernetes moves it after about {} min", (time.as_secs() + 30) / 60))
             }
             _ => None,
         };
@@ -103,7 +103,7 @@ pub(super) fn providers(facts: &Facts) -> BTreeMap<String, Provider> {
                 .or_default();
             provider.nodes = pods.iter().map(|pod| pod.node.clone()).collect();
             provider.add(Some(title), functions, extension.map(Extension::object));
-            provider.is_essential |= extension.is_none_or(|extension| !guards_only_own_objects(extension));
+            provider.is_essential |= extension.is_none_or(|extension| !extension.guards_only_own_objects());
             // The servers of DNS and of ingress traffic derive all their state from the API.
             provider.supports_replicas |=
                 extension.is_none() || owner.is_some_and(|(_, workload)| workload.elects_leader);
@@ -148,41 +148,6 @@ pub(super) fn intercepts(webhook: &Value, group: &str, resource: &str) -> bool {
             && items(&rule["resources"])
                 .any(|pattern| ["*", resource].contains(&text(pattern).split('/').next().unwrap_or_default()))
     })
-}
-
-/// Whether an extension affects only custom resources.
-fn guards_only_own_objects(extension: &Extension) -> bool {
-    const BUILT_IN: [&str; 17] = [
-        "admissionregistration",
-        "apiextensions",
-        "apiregistration",
-        "authentication",
-        "authorization",
-        "certificates",
-        "coordination",
-        "discovery",
-        "events",
-        "flowcontrol.apiserver",
-        "networking",
-        "node",
-        "rbac.authorization",
-        "resource",
-        "scheduling",
-        "storage",
-        "storagemigration",
-    ];
-    // The group of a custom resource must have a dot.
-    let is_custom = |group: &str| {
-        group.contains('.') && !group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name))
-    };
-    match extension {
-        // Discovery is incomplete for all clients, and no namespace can be deleted.
-        Extension::Api(_) => false,
-        Extension::Conversion(_) => true,
-        Extension::Admission(webhook) => {
-            items(&webhook["rules"]).flat_map(|rule| items(&rule["apiGroups"])).map(text).all(is_custom)
-        }
-    }
 }
 
 /// The functions that fail while an extension is down.

@@ -1,10 +1,12 @@
 //! Replays drains of a kind cluster, whose workloads have planted defects.
 
+use recoup_judge::LiveJudge;
 use recoup_model::{
     cluster::drain,
     record::event::Event,
     result::{
         ExperimentResult, Verdict,
+        coverage::RiskStatus,
         drain::DrainCause::{self, *},
     },
 };
@@ -36,6 +38,11 @@ fn each_defect_fails_with_its_cause() {
     for (record, expected) in [
         ("drain-drops", &of_requests[..]),
         ("drain-budgets", &[("strict", NoDisruptionAllowed), ("twice", SeveralBudgets)]),
+        // This record also has Traefik, which fails its probe on purpose while it shuts down.
+        (
+            "drain-errors",
+            &[("chat", PublishesUnready), ("orders", SidecarExitsFirst), ("shop", ReplacementNotReady)],
+        ),
         ("drain-no-room", &[("search", NoRoom)]),
     ] {
         let result = first(record).judged();
@@ -95,4 +102,17 @@ fn a_node_must_come_back_from_its_reboot() {
     }
     let result = experiment.judged();
     assert_eq!((result.verdict, result.drains[0].findings[0].cause), (Verdict::Fail, Reboot));
+}
+
+#[test]
+fn a_drain_that_a_budget_blocks_confirms_that_risk() {
+    let Experiment { plan, cluster, records } = first("drain-budgets");
+    let mut judge = LiveJudge::new(&plan, &cluster);
+    records.iter().for_each(|record| judge.push(record));
+    let (_, risks) = judge.coverage(&judge.result(), &cluster).unwrap();
+    assert!(risks.iter().any(|result| {
+        result.risk.object.ends_with("/strict")
+            && result.risk.rule == "blocked-drain"
+            && result.status == RiskStatus::Confirmed
+    }));
 }

@@ -135,3 +135,17 @@ fn a_busy_host_is_the_first_reason_and_explains_the_restarts_after_it() {
     );
     assert!(result.spoiled(), "{:?}", result.reasons);
 }
+
+/// The cluster has flannel, kube-vip, MetalLB, metrics-server and local-path, and its worker boots for seven minutes.
+#[test]
+fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
+    let mut experiment = load(&stored("add-ons-slow-boot")).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
+    experiment.plan.state.strict = true;
+    let failures = experiment.judged().failures();
+    assert!(["webhooks", "volumes"].iter().all(|key| failures.contains(&ReasonKind::Available.of(*key))));
+    experiment.plan.state.strict = false;
+    experiment.records.retain(|record| !matches!(record.event, Event::Booted { .. }));
+    assert_ne!(experiment.judged().verdict, Verdict::Pass);
+}

@@ -17,17 +17,20 @@ pub(super) const RULE: RiskRule = RiskRule {
 };
 
 fn check(facts: &Facts) -> Vec<Finding> {
+    let mut found: Vec<Finding> = of_pods(facts);
     if let [only] = facts.plane_names()[..] {
         let evidence = format!("{only} is the only control plane node");
         let trigger = RiskTrigger::NodeLoss(vec![ClusterFunction::Api]);
-        return vec![Finding::new(
-            "control plane",
-            trigger,
-            [only],
-            evidence,
-            "Run three control plane nodes",
-        )];
+        found.retain(|finding| !finding.is_on(only));
+        found.insert(
+            0,
+            Finding::new("control plane", trigger, [only], evidence, "Run three control plane nodes"),
+        );
     }
+    found
+}
+
+fn of_pods(facts: &Facts) -> Vec<Finding> {
     let mut found: Vec<Finding> = Vec::new();
     for (object, provider) in providers(facts) {
         if let Some(node) =
@@ -168,6 +171,7 @@ mod tests {
         assert_eq!(risks(&cluster_with(&["@@ process kube-scheduler\n100"])), "single-node cp1");
         let mut facts = cluster("", "");
         facts.nodes.truncate(1);
-        assert_eq!(risks(&facts), "single-node cp1");
+        facts.workloads = example(&["kube-system ReplicaSet a-abc cp1", "kube-system ReplicaSet b-abc w1"]);
+        assert_eq!(risks(&facts), "single-node cp1, single-node w1");
     }
 }

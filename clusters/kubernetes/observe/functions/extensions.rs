@@ -1,6 +1,9 @@
 //! Tests aggregated APIs and webhooks through an API server, which is their only real client.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use recoup_model::cluster::observation::{Conn, FailureClass};
 
@@ -21,7 +24,7 @@ impl Extensions {
     ) -> Result<Extensions, Unopened> {
         let mut probes: BTreeMap<String, ExtensionProbe> = BTreeMap::new();
         let by_object: BTreeMap<String, &Extension> =
-            extensions.iter().map(|extension| (extension.object(), extension)).collect();
+            representatives(extensions).map(|extension| (extension.object(), extension)).collect();
         for (number, (object, extension)) in by_object.into_iter().enumerate() {
             let opened: Result<ExtensionProbe, Failure> = match number < MAX_OBJECTS {
                 true => ExtensionProbe::open(&opening.cluster.api.lb, extension).await,
@@ -42,6 +45,18 @@ impl Extensions {
         tester.select(&self.0)?.test(tester.cluster.api.in_turn(tester.attempt.number)).await?;
         Ok(Observed::Answered)
     }
+}
+
+/// An operator has a webhook for each of its custom resources. One stands for all that share a Service, because calling
+/// each would load the cluster.
+fn representatives(extensions: &[Extension]) -> impl Iterator<Item = &Extension> {
+    let mut seen: BTreeSet<[&str; 2]> = BTreeSet::new();
+    extensions.iter().filter(move |extension| {
+        let service: &Value = extension.service();
+        !extension.guards_only_own_objects()
+            || service.is_null()
+            || seen.insert([text(&service["namespace"]), text(&service["name"])])
+    })
 }
 
 /// The requests that show whether an extension works.
@@ -185,6 +200,17 @@ mod tests {
             .test(&server)
             .await
             .map_err(|failure| failure.class)
+    }
+
+    #[test]
+    fn one_webhook_stands_for_those_of_the_same_service_unless_they_guard_built_in_resources() {
+        let all = [("a", "s", "x.io"), ("b", "s", "x.io"), ("c", "s", "apps"), ("d", "t", "x.io")].map(|(name, service, group)| {
+            Extension::Admission(json!({"name": name, "clientConfig": {"service": {"name": service}}, "rules": [{"apiGroups": [group]}]}))
+        });
+        assert_eq!(
+            Vec::from_iter(representatives(&all).map(Extension::object)),
+            ["Webhook a", "Webhook c", "Webhook d"]
+        );
     }
 
     #[tokio::test]
