@@ -407,7 +407,7 @@ mod tests {
         cluster.configuration.elections.clear();
         // The mock responds to `/readyz` with 404.
         let server = Server { endpoint: Endpoint::Node("c-worker".into()), ..example::server(&api.uri()) };
-        cluster.api = Arc::new(Api { lb: example::server(&api.uri()), servers: vec![server] });
+        cluster.api = Arc::new(Api { lb: example::server(&api.uri()), servers: vec![server], host: None });
         show(json!([])).mount(&api).await;
         assert_eq!(cluster.health().await, [""; 0]);
         api.reset().await;

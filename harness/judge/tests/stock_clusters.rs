@@ -143,8 +143,16 @@ fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
     let result = experiment.judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
     experiment.plan.state.strict = true;
-    let failures = experiment.judged().failures();
-    assert!(["webhooks", "volumes"].iter().all(|key| failures.contains(&ReasonKind::Available.of(*key))));
+    let open = experiment
+        .judged()
+        .assertions
+        .into_iter()
+        .filter(|assertion| assertion.verdict >= Verdict::Inconclusive);
+    let open = Vec::from_iter(open.map(|assertion| assertion.topic.subject));
+    assert!(
+        ["webhooks", "volumes", "workloads"].iter().all(|key| open.iter().any(|own| own == key)),
+        "{open:?}"
+    );
     experiment.plan.state.strict = false;
     experiment.records.retain(|record| !matches!(record.event, Event::Booted { .. }));
     assert_ne!(experiment.judged().verdict, Verdict::Pass);

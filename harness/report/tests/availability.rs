@@ -97,7 +97,7 @@ fn the_longest_outage_is_named_after_its_column() {
     let after_return = run.experiments[0].assertions.iter_mut().find(|one| one.name == "recovers dns");
     after_return.unwrap().measure = Some(measured(34.2));
     let brief = recoup_report::brief(&run);
-    assert!(brief.contains("34.2 s (rejoin: dns)") && brief.contains("16.2 s (scheduler)"), "{brief}");
+    assert!(brief.contains("34.2 s (dns, under rejoin)") && brief.contains("16.2 s (scheduler)"), "{brief}");
 }
 
 #[test]

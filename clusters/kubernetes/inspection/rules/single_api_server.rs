@@ -39,12 +39,15 @@ fn check(facts: &Facts) -> Vec<Finding> {
         }
     }
     if let Some((host, addresses)) = &facts.own_server
-        && let Some(server) = facts.control_planes().chain(&facts.controllers).find(|server| {
-            addresses.contains(&server.address)
-                && addresses
-                    .iter()
-                    .all(|other| *other == server.address || other.is_ipv4() != server.address.is_ipv4())
-        })
+        && let [server] = Vec::from_iter(
+            facts
+                .control_planes()
+                .chain(&facts.controllers)
+                .filter(|server| addresses.contains(&server.address)),
+        )[..]
+        && addresses
+            .iter()
+            .all(|other| *other == server.address || other.is_ipv4() != server.address.is_ipv4())
     {
         let evidence: String =
             format!("Your kubeconfig names only {host}, the API server of {}", server.name);

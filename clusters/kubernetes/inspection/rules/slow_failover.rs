@@ -86,7 +86,10 @@ mod tests {
     fn a_long_lease_matters_only_on_its_own_node() {
         let long = "@@ process kube-scheduler\n100\n--leader-elect-lease-duration=5m";
         let usual = "@@ process kube-scheduler\n100";
-        assert_eq!(risks(&cluster_with(&[usual, long, usual])), "slow-failover cp2");
+        assert_eq!(
+            risks(&cluster_with(&[usual, long, usual])),
+            "slow-failover cp2, nodes-differ cp1 cp2 cp3"
+        );
     }
 
     #[test]

@@ -107,8 +107,13 @@ fn an_api_server_with_few_seats_yields_every_risk() {
         cluster(path, 150)
     });
     assert_eq!(
-        (code, said.matches("Rule single-node").count(), rejected.load(SeqCst)),
-        (1, 150, 0),
+        (
+            code,
+            said.matches("Rule single-node").count(),
+            said.contains("and 142 more"),
+            rejected.load(SeqCst)
+        ),
+        (1, 8, true, 0),
         "{said}"
     );
 }
