@@ -91,8 +91,8 @@ fn a_strict_plan_does_not_pass_without_a_response_that_may_hide_a_risk() {
         unneeded.extend((code == 0).then_some(name));
     }
     // No rule reads the namespace, kube-proxy's DaemonSet, the IngressClasses or the version. etcd's pods are
-    // listed only to ask them for the members, which few kubeconfigs allow.
-    assert_eq!(unneeded, ["kube-system", "pods", "kube-proxy", "ingressclasses", "version"]);
+    // listed only to ask them for the members, which few kubeconfigs allow, and those of DaemonSets to find an image.
+    assert_eq!(unneeded, ["kube-system", "pods", "pods", "kube-proxy", "ingressclasses", "version"]);
 }
 
 #[test]
