@@ -63,8 +63,8 @@ fn every_bug_is_a_known_issue_and_fails_with_strict() {
 #[test]
 fn every_bug_of_the_track_record_has_a_record() {
     let page = include_str!("../../../docs/internals/track-record.md");
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| ["));
-    let mut listed = Vec::from_iter(rows.filter_map(|row| row.split(']').next()));
+    let prefixes = page.lines().filter_map(|line| line.strip_prefix("| ")?.split(':').next());
+    let mut listed = Vec::from_iter(prefixes.filter(|prefix| prefix.parse::<u32>().is_ok()));
     let mut replayed = Vec::from_iter(
         BUGS.iter()
             .filter(|(_, id, _)| !id.starts_with("search/"))
