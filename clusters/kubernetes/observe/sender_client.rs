@@ -1,4 +1,6 @@
 //! Requests from a node's own network, sent by the sender pod that runs there (`recoup-node sender_pod`).
+//!
+//! `docker exec` would be too slow for these requests.
 
 use std::{
     net::{IpAddr, SocketAddr},

@@ -1,5 +1,12 @@
 //! Builds the plans for a trial's first pass and confirmation run, including the assertions that must hold
 //! under its fault.
+//!
+//! The first pass has the same time limits as a confirmation run. With shorter limits, every slow but correct
+//! application would cost a new installation. Once a finding has failed the check, similar short faults have a limit
+//! of about 20 s.
+//!
+//! After a failed write, a trial waits up to 12 s for a retry. For objects with generated names it always waits that
+//! long, to detect a duplicate from `RequeueAfter: 10s`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,15 @@
 //! Chooses the required set: one trial of each equivalence class.
+//!
+//! | Equivalent trials | Required |
+//! | --- | --- |
+//! | 401, 403, 500, 502 and 503 on a request | One status, in rotation. One additional trial uses 429. |
+//! | Requests for several children of one kind | One request. Each ConfigMap or Secret of the manifests counts. |
+//! | Errors on the main watch or a periodic request | 401 or 403, 429, and one server error |
+//! | Requests of a periodic reconciliation | One 500 and one lost response for each verb |
+//! | Delays | 5 s for a read, and a late response for a write |
+//! | Late events | 3 s, and also 15 s for objects with generated names |
+//! | Sustained watch errors | The main watch |
+//! | API outages | 8 s, and a restart during an outage. Applications that serve users or poll also need 65 s. |
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,9 @@
 //! Derives the main exercise from the samples. For each watched kind, it uses the first candidate actions
 //! that the application reacts to.
+//!
+//! The first candidate creates and deletes a copy of the sample. If the copy has no children of its own, the exercise
+//! deletes and recreates the original. If the copy is rejected or does not reach the original's state, the exercise
+//! changes a field of the original and reverts it, or else recreates the original.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,4 +1,6 @@
 //! The complete pass: learns the requests of each component, faults each of them, and confirms the failures.
+//!
+//! A trial is not required if its request fails to appear in two attempts.
 
 mod batches;
 mod confirmation;
