@@ -156,6 +156,7 @@ impl SimCluster {
                     ready: format!("{:?}", node.ready),
                     taints,
                     version: String::new(),
+                    address: None,
                 }
             });
             Observed::Nodes(states.collect())

@@ -58,6 +58,29 @@ async fn own_objects_are_removed_and_leftovers_are_reported() {
     assert_eq!(messages[0], "cluster recoup-ha: the namespace recoup is still there", "{messages:?}");
 }
 
+struct Stuck;
+
+#[async_trait]
+impl Interceptor for Stuck {
+    async fn remove_own_objects(&self, _: &Arc<dyn Cluster>) -> Vec<String> {
+        time::sleep(Duration::from_secs(40)).await;
+        Vec::new()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_cleanup_shows_progress() {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Stuck)));
+    let mut session = environment.session(&[], 1, |_| {}).unwrap();
+    session.cluster("ha").await.unwrap();
+    let messages = Mutex::new(Vec::new());
+    let progress = |message| messages.lock().unwrap().push(message);
+    session.finish().await.1.tear_down(&progress, pending()).await.unwrap();
+    let expected = [15, 30].map(|seconds| format!("... removing recoup's objects ({seconds} s)"));
+    assert_eq!(messages.into_inner().unwrap()[..2], expected);
+}
+
 #[tokio::test(start_paused = true)]
 async fn two_profiles_share_an_existing_cluster_which_is_cleaned_up_once() {
     let environment = TestEnvironment::new().unwrap();

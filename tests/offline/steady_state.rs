@@ -15,7 +15,7 @@ use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
     action::Process,
     cluster::observation::{Endpoint, Failure, FailureClass, Observation, Observed},
-    record::event::Event,
+    record::event::{Event, Phase},
     result::{ExperimentResult, Verdict},
     suite::WorkloadSpec,
 };
@@ -278,4 +278,20 @@ async fn the_health_check_is_repeated_after_a_slow_preparation() {
         result.reason_texts()
     );
     assert!(result.reason_texts()[0].contains("unhealthy on purpose"), "{:?}", result.reason_texts());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_baseline_is_shorter_after_a_pass_unless_an_assertion_compares_with_it() {
+    let environment = TestEnvironment::new().unwrap();
+    let ids = ["kubelet/crash-patterns/one", "etcd/leader-loss/kill", "etcd/slow-member/follower"];
+    environment.run(&ids.map(|id| plan(id).unwrap()), 1).await.unwrap();
+    let records = environment.records();
+    let starts = |wanted: Phase| {
+        let is_start =
+            move |event: &Event| matches!(event, Event::PhaseStarted { phase } if *phase == wanted);
+        records.iter().filter(move |record| is_start(&record.event)).map(|record| record.at)
+    };
+    let lengths =
+        starts(Phase::Fault).zip(starts(Phase::Baseline)).map(|(end, start)| end.since(start).as_secs());
+    assert_eq!(Vec::from_iter(lengths), [10, 6, 10]);
 }

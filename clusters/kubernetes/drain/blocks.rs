@@ -108,7 +108,9 @@ impl<'a> View<'a> {
             // Such a webhook may move the pod itself, and deny the eviction until then.
             _ if is_denied => return Ok(Blocked::new(Block::Denied { message }, now, None)),
             _ if message.contains("failed calling webhook") => {
-                return Ok(Blocked::new(Block::WebhookFails { message }, now, None));
+                // Once evictions have begun, the webhook may only be waiting for its own replacement.
+                let timeout: Option<Duration> = (!self.is_evicting).then_some(ROLLOUT);
+                return Ok(Blocked::new(Block::WebhookFails { message }, now, timeout));
             }
             _ if failure.is(FailureCause::DisruptionBudget) => self.of_budgets(pod).await,
             Some(401 | 403) if message.contains("cannot create resource") => return Err(failure),

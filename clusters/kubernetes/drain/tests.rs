@@ -32,14 +32,17 @@ fn budget(name: &str, expected: u32, desired: u32) -> Value {
     })
 }
 
-/// Drains `w1` on a cluster whose pods never change, and which rejects the eviction of `web`. The clock advances by a
-/// second whenever it is read. Also returns the pods whose eviction was not a dry run.
+/// Drains `w1` on a cluster whose pods never change, and which rejects the eviction of `web` and `broker`. The clock
+/// advances by a second whenever it is read.
+/// Also returns the pods whose eviction was not a dry run.
 async fn drain(pods: &[Value], budgets: &[Value], accepted: &[AcceptedRisk]) -> (DrainLog, Vec<String>) {
     let api = MockServer::start().await;
     let list = |items: &[Value]| ResponseTemplate::new(200).set_body_json(json!({"items": items}));
     let causes = json!([{"reason": "DisruptionBudget", "message": "no"}]);
     let status = json!({"kind": "Status", "status": "Failure", "code": 429, "details": {"causes": causes}});
+    let webhook = json!({"kind": "Status", "status": "Failure", "code": 500, "message": "Internal error occurred: failed calling webhook"});
     for (mock, response) in [
+        (Mock::given(path_regex("/broker-w1/eviction$")), ResponseTemplate::new(500).set_body_json(webhook)),
         (Mock::given(query_param("watch", "true")), ResponseTemplate::new(200)),
         (Mock::given(path("/api/v1/pods")), list(pods)),
         (Mock::given(path_regex("poddisruptionbudgets$")), list(budgets)),
@@ -96,6 +99,14 @@ async fn a_hopeless_drain_evicts_nothing() {
         assert_eq!(Vec::from_iter(log.pods().filter_map(|pod| pod.block.as_ref())), [&expected]);
         assert_eq!(evicted, [""; 0]);
     }
+}
+
+#[tokio::test]
+async fn a_dead_webhook_blocks_the_drain_before_any_eviction() {
+    let (log, evicted) =
+        drain(&[pod("broker", "ReplicaSet", "w1"), pod("other", "ReplicaSet", "w1")], &[], &[]).await;
+    assert!(log.pods().any(|pod| matches!(pod.block, Some(Block::WebhookFails { .. }))), "{log:?}");
+    assert_eq!(evicted, [""; 0]);
 }
 
 #[tokio::test]

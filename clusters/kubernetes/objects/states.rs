@@ -110,7 +110,8 @@ pub fn node_state(node: &Node) -> NodeState {
     let ready = ready_condition(node).map_or("Unknown", |condition| condition.status.as_str()).to_owned();
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
     let version = info.map(|info| info.kubelet_version.clone()).unwrap_or_default();
-    NodeState { name: name(&node.metadata).to_owned(), ready, taints, version }
+    let address: Option<IpAddr> = internal_addresses(node).first().copied();
+    NodeState { name: name(&node.metadata).to_owned(), ready, taints, version, address }
 }
 
 /// The `InternalIP` addresses of a node.
@@ -197,14 +198,20 @@ mod tests {
         let node: Node = from_value(json!({
             "metadata": { "name": "n", "uid": "x" },
             "spec": { "taints": [{ "key": "b", "effect": "NoExecute" }, { "key": "a", "effect": "NoSchedule" }] },
-            "status": { "conditions": [{ "type": "DiskPressure", "status": "False" }, { "type": "Ready", "status": "Unknown" }] },
+            "status": { "addresses": [{ "type": "Hostname", "address": "n" }, { "type": "InternalIP", "address": "10.0.0.1" }], "conditions": [{ "type": "DiskPressure", "status": "False" }, { "type": "Ready", "status": "Unknown" }] },
         }))
         .unwrap();
         let taints = vec!["a:NoSchedule".to_owned(), "b:NoExecute".to_owned()];
         let version = String::new();
         assert_eq!(
             node_state(&node),
-            NodeState { name: "n".into(), ready: "Unknown".into(), taints, version }
+            NodeState {
+                name: "n".into(),
+                ready: "Unknown".into(),
+                taints,
+                version,
+                address: Some([10, 0, 0, 1].into())
+            }
         );
     }
 
@@ -215,6 +222,7 @@ mod tests {
             ready: String::new(),
             taints: taints.iter().map(|taint| (*taint).to_owned()).collect(),
             version: String::new(),
+            address: None,
         };
         let set_by_kubernetes = "node.kubernetes.io/unschedulable:NoSchedule";
         let one = node(&["dedicated:NoSchedule", "gpu:NoExecute", "old:PreferNoSchedule", set_by_kubernetes]);

@@ -323,8 +323,8 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     }
 }
 
-/// Reports nodes that joined, left or were cordoned during the experiment. Kubernetes itself cordons no node,
-/// so a cordon means that somebody else is draining it.
+/// Reports nodes that joined, left, were cordoned or got another address during the experiment. Kubernetes itself
+/// cordons no node, so a cordon means that somebody else is draining it.
 ///
 /// These changes are expected:
 ///
@@ -352,6 +352,16 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     }
     reasons.extend(found.into_iter().map(|(node, how)| {
         ReasonKind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))
+    }));
+    reasons.extend(first.iter().filter_map(|node| {
+        let (old, new) = node.address.zip(last.iter().find(|later| later.name == node.name)?.address)?;
+        (old != new).then(|| {
+            ReasonKind::NodeChanged.of(&node.name).spoiled(format!(
+                "node {} changed its address from {old} to {new}, so recoup could not measure it afterwards; give \
+                 the machine a fixed address",
+                node.name
+            ))
+        })
     }));
 }
 

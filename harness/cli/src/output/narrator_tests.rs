@@ -117,6 +117,7 @@ fn nodes_that_leave_and_join_are_reported() {
             ready: "True".into(),
             taints: Vec::new(),
             version: "v1.33.1".into(),
+            address: None,
         };
         Some(Observed::Nodes(names.iter().map(node).collect()))
     };

@@ -22,13 +22,22 @@ use crate::{
 pub struct Monitoring {
     latest: LastResponses,
     allows_for_workers: bool,
+    /// Whether the previous experiment of the run has passed on the same cluster.
+    pub follows_pass: bool,
+    /// See [`recoup_model::cluster::capacity::SharedHost::idle_permille`].
+    pub idle_permille: u32,
 }
 
 impl Monitoring {
     /// With `allows_for_workers`, the CPU measurements tell the judge to allow for the CPU use of the run's
     /// other workers.
     pub fn new(allows_for_workers: bool) -> Monitoring {
-        Monitoring { latest: LastResponses::default(), allows_for_workers }
+        Monitoring {
+            latest: LastResponses::default(),
+            allows_for_workers,
+            follows_pass: false,
+            idle_permille: 0,
+        }
     }
 
     /// Probes `streams` until the returned tasks are shut down. See [`probes::start`].

@@ -16,7 +16,7 @@ use recoup_model::{
 };
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep},
+    time::{Instant, sleep, sleep_until},
 };
 use tracing::Instrument as _;
 
@@ -199,7 +199,10 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
     let mut repeats_left: u32 = REPEATS_FOR_POSSIBLE_TARGETS;
     for round in 1.. {
         recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
-        sleep(length(round)).await;
+        let end: Instant = Instant::now() + length(round);
+        if round > 1 || !ends_early(context, plan).await {
+            sleep_until(end).await;
+        }
         let mut follower: RecordFollower = RecordFollower::new(context, plan);
         let live: &LiveJudge = follower.judge();
         let mut disturbances: Vec<String> = live.disturbances();
@@ -234,6 +237,15 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
         before = disturbances;
     }
     false
+}
+
+/// Waits for the [short baseline](ResolvedPlan::short_baseline), if there is one. Returns whether it was steady.
+async fn ends_early(context: &Context, plan: &ResolvedPlan) -> bool {
+    let Some(short) = plan.short_baseline().filter(|_| context.monitoring.follows_pass) else { return false };
+    sleep(short.0).await;
+    let mut follower: RecordFollower = RecordFollower::new(context, plan);
+    let live: &LiveJudge = follower.judge();
+    live.disturbances().is_empty() && live.disturbances_of_possible_targets().is_empty()
 }
 
 /// Waits for the last undo, and then until every milestone is reached or `observe` has elapsed. Ends the

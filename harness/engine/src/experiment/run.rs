@@ -3,7 +3,10 @@
 use recoup_clusters::{Cluster, ClusterError, Provider};
 use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
-    cluster::{configuration::Configuration, discovery::Discovery, risk::Risk, topology::NodeRole},
+    cluster::{
+        capacity::SharedHost, configuration::Configuration, discovery::Discovery, risk::Risk,
+        topology::NodeRole,
+    },
     faults::Rebuild,
     plan::{
         EarlierAttempt, Plan, ResolvedPlan,
@@ -68,7 +71,7 @@ pub async fn run(
     let plan = ResolvedPlan {
         earlier: earlier.to_vec(),
         risks: risks.to_vec(),
-        ..resolve(plan, &**cluster, &configuration, &unrouted, discovery)
+        ..resolve(plan, context, &configuration, &unrouted, discovery)
     };
     record_start(recorder, &plan, &configuration);
     for (finding, remedy) in backoffs {
@@ -160,11 +163,12 @@ async fn conclude(
 /// Adds the streams and the predictions for this cluster to the plan.
 fn resolve(
     mut plan: Plan,
-    cluster: &dyn Cluster,
+    context: &Context,
     configuration: &Configuration,
     unrouted: &[String],
     discovery: Discovery,
 ) -> ResolvedPlan {
+    let cluster: &dyn Cluster = &*context.cluster;
     let fingerprint = cluster.fingerprint();
     plan.unload_setup();
     resolve_state_checks(&mut plan, cluster);
@@ -174,10 +178,10 @@ fn resolve(
     if plan.first_pass.is_some() {
         return ResolvedPlan { streams: declared, ..plan };
     }
-    let processors: Option<u32> = (fingerprint.provider.shares_host()
+    let host: Option<SharedHost> = (fingerprint.provider.shares_host()
         || fingerprint.is_existing_on_this_host())
-    .then_some(fingerprint.cpus);
-    plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
+    .then_some(SharedHost { cpus: fingerprint.cpus, idle_permille: context.monitoring.idle_permille });
+    plan.resolve_probes(&fingerprint.nodes, unrouted, host);
     let of_controllers = plan.controller_streams(&fingerprint.controllers);
     plan.streams.extend(of_controllers);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));

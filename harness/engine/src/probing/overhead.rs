@@ -69,6 +69,14 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
     tasks
 }
 
+/// Measures how much of the host's CPU time is in use, in thousandths. `None` if the provider cannot measure it.
+pub(crate) async fn measure_load(cluster: &dyn Cluster) -> Option<u32> {
+    let first: Processors = cluster.processors().await.ok()??;
+    sleep(PERIOD).await;
+    let used: Processors = cluster.processors().await.ok()??.since(&first)?;
+    Some(used.permille(used.busy_ms))
+}
+
 /// Counts all CPU time except recoup's as the cluster's, because recoup does not know which processes belong to an
 /// existing cluster. Otherwise, the cluster's own work would look like contention. As a result, a host that an
 /// unrelated process saturates is reported as too small.

@@ -9,6 +9,7 @@ use recoup_model::{
 };
 
 use super::state::Session;
+use crate::probing::overhead::measure_load;
 
 impl Session {
     /// Returns the cluster's risks. The first call for a cluster inspects it, and records the result.
@@ -27,6 +28,22 @@ impl Session {
             self.recorder.record(Event::Inspected { inspection: Box::new(inspection) });
         }
         self.risks.get(instance).cloned().unwrap_or_default()
+    }
+
+    /// The load of the host before the first experiment that takes a node away. It is 0 for recoup's own clusters,
+    /// whose load follows from their nodes, and which are still busy right after their creation.
+    pub(super) async fn idle_permille(&mut self, plan: &Plan, cluster: &dyn Cluster) -> u32 {
+        let fingerprint = cluster.fingerprint();
+        let is_foreign: bool = fingerprint.is_existing_on_this_host()
+            || self.settings.adopt && !fingerprint.provider.simulated();
+        if is_foreign
+            && plan.causes(Effect::takes_node)
+            && !self.idle_loads.contains_key(&fingerprint.instance)
+        {
+            self.idle_loads
+                .insert(fingerprint.instance.clone(), measure_load(cluster).await.unwrap_or_default());
+        }
+        self.idle_loads.get(&fingerprint.instance).copied().unwrap_or_default()
     }
 
     /// Like [`Session::risks`], with the current placement of the pods. An earlier drain or a long outage moves them.

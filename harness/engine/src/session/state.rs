@@ -66,6 +66,10 @@ pub struct Session {
     pub(super) risks: BTreeMap<String, Vec<Risk>>,
     /// The UIDs of the clusters on which an experiment has taken a node out of service.
     pub(super) lost_nodes: BTreeSet<String>,
+    /// The UID of the cluster of the previous experiment, if that has passed.
+    pub(super) passed_on: Option<String>,
+    /// The results of [`Session::idle_permille`], by the cluster's UID.
+    pub(super) idle_loads: BTreeMap<String, u32>,
     /// The experiment after which a node did not recover, by the cluster's UID.
     pub(super) unrecovered: BTreeMap<String, String>,
     /// What the guards protect on each cluster that recoup did not create, by the cluster's UID.
@@ -142,6 +146,8 @@ impl Session {
             setup_failures: BTreeMap::new(),
             risks: BTreeMap::new(),
             lost_nodes: BTreeSet::new(),
+            passed_on: None,
+            idle_loads: BTreeMap::new(),
             unrecovered: BTreeMap::new(),
             protections: BTreeMap::new(),
             has_node_events: experiments.iter().any(Plan::has_node_event),

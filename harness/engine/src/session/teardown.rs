@@ -1,14 +1,18 @@
 //! Finishes a run: deletes or keeps its clusters, and stops its reaper.
 
-use std::{collections::BTreeMap, future::Future, sync::Arc};
+use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
 
 use recoup_clusters::{Cluster, ClusterError, ClusterLock, Discarded, Progress, Provider};
-use recoup_model::remedy::Remedy;
+use recoup_model::{remedy::Remedy, time::Span};
+use tokio::time::timeout;
 
 use crate::{
     error::EngineError,
     undo::{reaper::Reaper, undo_log::UndoLog},
 };
+
+/// The longest time without a progress line.
+const SILENCE: Duration = Duration::from_secs(15);
 
 /// The locks that a run holds until its end, by cluster.
 pub(crate) type Locks = BTreeMap<String, Arc<dyn ClusterLock>>;
@@ -83,7 +87,7 @@ impl Teardown {
         };
         tokio::select! {
             biased;
-            () = withdrawing => {}
+            () = with_reminders(withdrawing, "removing recoup's objects", progress) => {}
             () = &mut cancelled => {
                 progress("objects of this run may be left in clusters that recoup did not create".to_owned());
                 return Err(EngineError::Interrupted);
@@ -100,7 +104,7 @@ impl Teardown {
             };
             let discarded = tokio::select! {
                 biased;
-                discarded = discarding => discarded?,
+                discarded = with_reminders(discarding, "deleting the cluster", progress) => discarded?,
                 () = &mut cancelled => {
                     let down = Remedy::cluster_down(&name);
                     let who = if self.reaper.is_some() { "wait for the reaper, or" } else { "to delete it," };
@@ -116,5 +120,19 @@ impl Teardown {
         }
         drop(self.locks);
         Ok(settled)
+    }
+}
+
+/// Shows that recoup is still `doing` the work. For example, the pods of a node that is off delay the deletion of
+/// their namespace.
+async fn with_reminders<T>(work: impl Future<Output = T>, doing: &str, progress: Progress<'_>) -> T {
+    let mut work = std::pin::pin!(work);
+    let mut waited: Duration = Duration::ZERO;
+    loop {
+        if let Ok(done) = timeout(SILENCE, &mut work).await {
+            return done;
+        }
+        waited += SILENCE;
+        progress(format!("... {doing} ({})", Span(waited)));
     }
 }

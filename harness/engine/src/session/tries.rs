@@ -201,8 +201,12 @@ impl Session {
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial)
             .wrapping_add(plan.unconfirmed_regressions() as u64);
         let risks = unless_cancelled(&cancel, self.current_risks(plan, &*cluster)).await?;
+        let idle_permille: u32 = unless_cancelled(&cancel, self.idle_permille(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
+        context.monitoring.idle_permille = idle_permille;
         context.faults = ActiveFaults::new(plan, self.remote.clone());
+        context.monitoring.follows_pass =
+            self.passed_on.take().is_some_and(|instance| instance == context.cluster.fingerprint().instance);
         if let Some(remote) = &self.remote {
             self.stop_relays().await;
             context.cancel = remote.abort.clone();
@@ -213,6 +217,8 @@ impl Session {
         let result =
             experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared, admission).await;
         let Fingerprint { instance, provider, .. } = context.cluster.fingerprint();
+        self.passed_on =
+            result.as_ref().is_ok_and(|result| result.verdict == Verdict::Pass).then(|| instance.clone());
         if self.informer_backoff.note(instance, plan, || self.recorder.experiment()) && !provider.simulated()
         {
             note_for_later_runs(self.dir(), instance);

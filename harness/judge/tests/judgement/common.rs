@@ -423,7 +423,7 @@ pub fn nodes(not_ready: &[&str]) -> Observed {
     };
     let nodes = ["cp1", "cp2", "cp3", "w1", "w2"].map(|name| {
         let (ready, taints) = node(name);
-        NodeState { name: name.into(), ready: ready.into(), taints, version: String::new() }
+        NodeState { name: name.into(), ready: ready.into(), taints, version: String::new(), address: None }
     });
     Observed::Nodes(nodes.into())
 }

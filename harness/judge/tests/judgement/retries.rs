@@ -86,6 +86,22 @@ fn a_node_that_joins_or_leaves_invalidates_the_experiment() {
     assert!(judged.spoiled());
 }
 
+#[test]
+fn a_node_that_returns_with_another_address_invalidates_the_experiment() {
+    let judged = |later: u8| {
+        let scenario = gap("5s", 1.0).responding("nodes", move |_, _, t| {
+            let Observed::Nodes(mut list) = nodes(&[]) else { unreachable!() };
+            list[4].address = Some([10, 0, 0, if t > 20.0 { later } else { 5 }].into());
+            Ok(Observed::Nodes(list))
+        });
+        scenario.judged()
+    };
+    assert_eq!(judged(5).verdict, Verdict::Pass);
+    let moved = judged(6);
+    assert!(moved.spoiled());
+    assert!(moved.reason_texts()[0].starts_with("node w2 changed its address from 10.0.0.5 to 10.0.0.6"));
+}
+
 /// An operation may replace nodes, but must not leave fewer.
 #[test]
 fn a_node_that_a_vendor_operation_loses_invalidates_the_experiment() {

@@ -3,14 +3,34 @@
 
 use crate::record::processors::{CONTENTION_PERMILLE, Processors, SATURATION_IDLE_PERMILLE};
 
-/// The CPU time of a working node, in millicores. An idle node uses a third of that.
+/// The CPU time of a working node, in millicores.
 const NODE: u64 = 300;
+/// How many times more CPU time a working node uses than an idle one.
+const WORKING: u64 = 3;
 /// The CPU time that the probes of a control plane node cost at their full rates, in millicores.
 const PROBES: u64 = 350;
 /// The CPU time that a burst of work, such as the boot of a node, adds, in millicores.
 const BURST: u64 = 1000;
 /// The CPU time that any other recovery adds, such as the restart of an etcd member, in millicores.
 const RECOVERY: u64 = 250;
+
+/// A host on which both recoup and the nodes run.
+#[derive(Clone, Copy, Debug)]
+pub struct SharedHost {
+    /// The number of CPUs.
+    pub cpus: u32,
+    /// The load without probes, in thousandths of all CPU time, or 0 if it was not measured. Add-ons, hidden control
+    /// plane nodes and slow CPUs all raise it.
+    pub idle_permille: u32,
+}
+
+impl SharedHost {
+    /// The expected load of the working cluster, if its idle load were all that is known.
+    pub fn working_load(self) -> HostLoad {
+        let cpus: u64 = self.cpus.into();
+        HostLoad { cpus, millicores: u64::from(self.idle_permille) * cpus * WORKING }
+    }
+}
 
 /// The CPU time that a host must provide.
 #[derive(Clone, Copy, Debug)]

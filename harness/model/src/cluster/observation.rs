@@ -3,7 +3,7 @@
 //! An [`Observation`] is a single attempt from one observation point. It is never retried, and it says which instance
 //! responded.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, net::IpAddr};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -268,6 +268,9 @@ pub struct NodeState {
     /// The kubelet's version, for example `v1.36.2`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub version: String,
+    /// The first `InternalIP`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
 }
 
 impl NodeState {

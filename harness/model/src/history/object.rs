@@ -162,7 +162,7 @@ impl ObjectState {
     /// The object as the stream `nodes` reports it, if it is a node.
     pub fn as_node_state(&self) -> Option<NodeState> {
         let Node { ready, taints, kubelet_version, .. } = Node::of(self)?.clone();
-        Some(NodeState { name: self.name.clone(), ready, taints, version: kubelet_version })
+        Some(NodeState { name: self.name.clone(), ready, taints, version: kubelet_version, address: None })
     }
 
     /// The object as the stream `pods` reports it, if it is a pod.

@@ -4,7 +4,7 @@
 use crate::{
     action::{Process, StaticPod},
     cluster::{
-        capacity::HostLoad,
+        capacity::{HostLoad, SharedHost},
         function::ClusterFunction,
         observation::{Conn, Endpoint, Freshness, Observation, Route},
         topology::{Node, NodeRole},
@@ -12,7 +12,7 @@ use crate::{
     faults::{Effect, KillPods, Step, Target},
     plan::{Plan, ResolvedPlan},
     probes::{RateSpec, Stream},
-    suite::{Assertion, Milestone, Pattern},
+    suite::{Assertion, DEFAULT_BASELINE, Milestone, Pattern},
     time::Span,
 };
 
@@ -26,15 +26,49 @@ const BACKGROUND: Span = Span::seconds(5);
 /// The period for scraping an API server, whose metrics are several megabytes.
 const METRICS: Span = Span::seconds(30);
 
+/// The baseline that suffices right after an experiment has passed. It has one attempt of each stream with the period
+/// [`BACKGROUND`], and one reading of the host's CPU time.
+const SHORT_BASELINE: Span = Span::seconds(6);
+
 impl ResolvedPlan {
+    /// When the baseline may end, if the previous experiment has just passed on the same cluster. `None` if the plan
+    /// needs all of it: to compare measurements with it, or because its setup has changed the cluster.
+    pub fn short_baseline(&self) -> Option<Span> {
+        use Assertion::{Available, Growth, HoldsUpTo, MetricMoves, NoRetryStorm, Recovers, Slowdown};
+        let compares = |assertion: &Assertion| {
+            matches!(
+                assertion,
+                Available(_)
+                    | Growth(_)
+                    | HoldsUpTo(_)
+                    | MetricMoves(_)
+                    | NoRetryStorm(_)
+                    | Recovers(_)
+                    | Slowdown(_)
+            )
+        };
+        let is_plain: bool = self.setup.is_empty()
+            && self.declared.is_empty()
+            && self.flags.is_empty()
+            && self.kube_proxy_mode.is_none();
+        (self.baseline == DEFAULT_BASELINE
+            && is_plain
+            && self.regression.is_none()
+            && self.steps.iter().any(Step::is_fault)
+            && !self.assertions.iter().any(compares))
+        .then_some(SHORT_BASELINE)
+    }
+
     /// Sets the probes' streams and the baseline for a cluster. `unrouted` lists workers that cannot reach
-    /// the Service. `processors` is the number of CPUs, if the nodes share them with recoup.
-    pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], processors: Option<u32>) {
+    /// the Service.
+    pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], host: Option<SharedHost>) {
         let written = self.probes;
         let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
-        let is_small_host: bool = processors.is_some_and(|cpus| {
-            HostLoad::estimated(cpus.into(), nodes.len() as u64, control_planes as u64).saturates()
-        });
+        let is_loaded: bool = host.is_some_and(|host| host.working_load().saturates());
+        let is_small_host: bool = is_loaded
+            || host.is_some_and(|host| {
+                HostLoad::estimated(host.cpus.into(), nodes.len() as u64, control_planes as u64).saturates()
+            });
         if is_small_host {
             self.probes = written.halved();
         }
@@ -52,6 +86,9 @@ impl ResolvedPlan {
                 needs.slow_down(stream);
                 if would_saturate {
                     needs.halve(stream, tests_rejoin);
+                    if is_loaded {
+                        needs.thin(stream);
+                    }
                 }
             }
         }
@@ -139,6 +176,19 @@ impl Needs<'_> {
         let in_outage = Span(stream.shortest_period().0 * if tests_rejoin { 2 } else { 1 });
         stream.rate.period = stream.rate.period.max(period);
         stream.period_in_outage = (in_outage < stream.rate.period).then_some(in_outage);
+    }
+
+    /// Halves the rate again for a working function whose test changes objects or calls a webhook. Most of the probes'
+    /// load comes from these.
+    fn thin(&self, stream: &mut Stream) {
+        let function: Option<ClusterFunction> =
+            stream.observation.tested_function().map(|(function, _)| function);
+        let is_costly =
+            |function: ClusterFunction| function.is_operation() || function == ClusterFunction::Webhooks;
+        if function.is_some_and(is_costly) && !self.names(&stream.name, |one| one.availability().is_none()) {
+            stream.period_in_outage = Some(stream.shortest_period());
+            stream.rate.period = Span(stream.rate.period.0 * 2);
+        }
     }
 
     /// The period that suffices for evidence, invariants and side effects, or `None` if they need the full
@@ -265,6 +315,23 @@ mod tests {
     }
 
     /// The period of a stream in milliseconds, on two processors. `fields` end with a comma.
+    fn host(cpus: u32, idle_permille: u32) -> Option<SharedHost> {
+        Some(SharedHost { cpus, idle_permille })
+    }
+
+    #[test]
+    fn a_loaded_host_gets_fewer_probes_even_if_the_control_plane_is_hidden() {
+        let workers = Vec::from_iter(nodes().into_iter().filter(|node| node.role == NodeRole::Worker));
+        let periods = |idle_permille| {
+            let plan = builtin().unwrap().into_iter().find(|plan| plan.id == "failover/worker");
+            let mut plan = ResolvedPlan::from(plan.unwrap());
+            plan.resolve_probes(&workers, &[], host(2, idle_permille));
+            let pods = plan.streams.iter().find(|one| one.name.starts_with("health/new-pods/")).unwrap();
+            [pods.rate.period, pods.shortest_period()].map(|period| period.0.as_secs())
+        };
+        assert_eq!([150, 400].map(periods), [[5, 5], [20, 10]]);
+    }
+
     fn period(fields: &str, step: &str, stream: &str) -> u128 {
         let suite = format!(
             "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\n\
@@ -272,7 +339,7 @@ mod tests {
              variants: [{{name: v, steps: [{{{step}}}]}}]}}"
         );
         let mut plan = ResolvedPlan::from(load("a.yaml", &suite).unwrap().remove(0));
-        plan.resolve_probes(&nodes(), &[], Some(2));
+        plan.resolve_probes(&nodes(), &[], host(2, 0));
         plan.streams.iter().find(|one| one.name == stream).unwrap().rate.period.0.as_millis()
     }
 
@@ -301,7 +368,7 @@ mod tests {
         plans.retain(|plan| plan.id.contains("/lease-tuning/"));
         assert_eq!(plans.len(), 3);
         for mut plan in plans.into_iter().map(ResolvedPlan::from) {
-            plan.resolve_probes(&nodes(), &[], Some(2));
+            plan.resolve_probes(&nodes(), &[], host(2, 0));
             let metrics = plan.streams.iter().find(|stream| stream.name == "metrics/kube-apiserver/cp1");
             assert!(metrics.unwrap().rate.period.0 * 3 <= plan.baseline.0, "{}", plan.id);
         }
@@ -332,7 +399,7 @@ mod tests {
             builtin().unwrap().into_iter().find(|plan| plan.id == "failover/control-plane").unwrap();
         let periods = |processors, name: &str| {
             let mut plan = ResolvedPlan::from(failover.clone());
-            plan.resolve_probes(&nodes(), &[], Some(processors));
+            plan.resolve_probes(&nodes(), &[], host(processors, 0));
             let stream = plan.streams.iter().find(|one| one.name == name).unwrap();
             [stream.rate.period, stream.shortest_period()].map(|period| period.0.as_millis())
         };
@@ -366,7 +433,7 @@ mod tests {
         let period = |id: &str, processors, name: &str| {
             let mut plan =
                 ResolvedPlan::from(builtin().unwrap().into_iter().find(|one| one.id == id).unwrap());
-            plan.resolve_probes(&nodes(), &[], Some(processors));
+            plan.resolve_probes(&nodes(), &[], host(processors, 0));
             plan.streams.iter().find(|one| one.name == name).unwrap().rate.period.0.as_millis()
         };
         let routing = "health/service-routing/w1";

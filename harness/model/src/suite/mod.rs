@@ -42,6 +42,13 @@ use crate::{
 
 pub use crate::yaml::{API_VERSION, Metadata};
 
+/// The default of [`ExperimentSpec::baseline`].
+pub(crate) const DEFAULT_BASELINE: Span = Span::seconds(10);
+
+fn default_baseline() -> Span {
+    DEFAULT_BASELINE
+}
+
 /// Whether `profile` is the path of a kind configuration, and not the name of a built-in profile.
 pub fn is_kind_config(profile: &str) -> bool {
     profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
@@ -117,8 +124,9 @@ pub struct ExperimentSpec {
         deserialize_with = "crate::defaults::if_empty"
     )]
     pub flags: Flags,
-    /// How long recoup probes the undisturbed cluster before the first step (default 10s).
-    #[serde(default = "seconds::<10>")]
+    /// How long recoup probes the undisturbed cluster before the first step (default 10s). After an experiment that
+    /// has passed, 10s may end after 6s, unless there is a setup, a stream or an assertion that needs the baseline.
+    #[serde(default = "default_baseline")]
     pub baseline: Span,
     /// The cluster has recovered when nothing fails for this long (default 3s).
     #[serde(default = "seconds::<3>")]
