@@ -1,11 +1,19 @@
 //! Replays built-in experiments in which a sound cluster behaved unusually.
 
+use std::fs::File;
+
+use recoup_judge::run::ResultCollector;
 use recoup_model::{
+    cluster::function::ClusterFunction,
     record::{
         event::{Event, Phase},
+        lines::Lines,
         processors::Processors,
     },
-    result::{ExperimentResult, ReasonKind, Verdict},
+    result::{
+        ExperimentResult, ReasonKind, Verdict,
+        availability::{Explanation, Origin},
+    },
     time::Span,
 };
 use serde_json::json;
@@ -156,4 +164,27 @@ fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
     experiment.plan.state.strict = false;
     experiment.records.retain(|record| !matches!(record.event, Event::Booted { .. }));
     assert_ne!(experiment.judged().verdict, Verdict::Pass);
+}
+
+/// A managed cluster has Kyverno with three replicas, and Konnectivity with an agent on each worker, or only one.
+#[test]
+fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
+    assert_eq!(load(&stored("konnectivity"))[0].judged().verdict, Verdict::Pass);
+    let text = zstd::decode_all(File::open(stored("konnectivity-one-agent")).unwrap()).unwrap();
+    let (mut lines, mut collector) = (Lines::default(), ResultCollector::new(true));
+    for line in String::from_utf8(text).unwrap().lines() {
+        collector.push(&lines.read(line.as_bytes()).unwrap()).unwrap();
+    }
+    let found = collector.finish().unwrap().availability.remove(0);
+    let function = |cause: &Explanation| match cause.origin {
+        Origin::Function { function, .. } => function,
+        Origin::Risk { .. } => panic!("{cause:?}"),
+    };
+    let mut functions = Vec::from_iter(found.causes.iter().map(function));
+    functions.sort();
+    assert_eq!(functions, [ClusterFunction::Webhooks, ClusterFunction::LogsAndExec]);
+    for cause in &found.causes {
+        assert!(cause.components[0].contains("Deployment kube-system/konnectivity-agent"), "{cause:?}");
+    }
+    assert_eq!(found.accepted, []);
 }

@@ -95,8 +95,8 @@ impl<'r> ClusterResults<'r> {
         found.rows = self.table(&found.causes);
         found.failures = self.failures();
         found.missing = self.missing();
-        found.accepted =
-            self.risks.iter().filter(|risk| risk.is_tolerated()).map(|risk| (*risk).clone()).collect();
+        let tolerated = self.risks.iter().filter(|risk| self.is_only_noted(risk, &found.causes));
+        found.accepted = tolerated.map(|risk| (*risk).clone()).collect();
         found.untested_risks = open_risks.len();
         found.partly_inspected = !unread.is_empty();
         found.failed_experiments = distinct(failed.map(|result| &result.id)).len();
@@ -213,7 +213,7 @@ impl<'r> ClusterResults<'r> {
         let worst = row.worst(function);
         let is_here = |risk: &&&RiskResult| {
             let mut outages = risk.outages.iter();
-            risk.is_tolerated()
+            self.is_only_noted(risk, causes)
                 && outages
                     .any(|outage| row.covers(function, &outage.experiment, outage.function, outage.phase))
         };

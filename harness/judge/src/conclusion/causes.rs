@@ -1,13 +1,14 @@
 //! Groups the failed functions of a cluster by their causes.
 
 use recoup_model::{
-    cluster::function::ClusterFunction,
+    cluster::function::ClusterFunction::{self, AddOns, Webhooks},
+    humanize,
     result::{
         AssertionResult, ExperimentResult, ReasonKind, Verdict,
         availability::{Explanation, FunctionFailure, LossType, Origin},
-        coverage::{OutagePhase, RiskResult, RiskStatus},
+        coverage::{FunctionOutage, OutagePhase, RiskResult, RiskStatus},
     },
-    trials::repetition::group,
+    trials::repetition::{distinct, group},
 };
 
 use super::{availability::ClusterResults, row::RowResults};
@@ -106,12 +107,24 @@ impl<'r> ClusterResults<'r> {
                     self.assertion(&failure).is_some()
                         && explained.iter().all(|cause| !cause.failures.contains(&failure))
                 });
-                for function in &failed {
-                    let causes = failed.iter().filter(|cause| function.depends_on(**cause));
-                    let root = causes
-                        .max_by_key(|cause| failed.iter().filter(|other| other.depends_on(**cause)).count());
-                    by_cause.push((*root.unwrap_or(function), failure(*function)));
-                }
+                // If a webhook has rejected a probe's own request, that says nothing about the probed component.
+                let is_rejected = |function: &ClusterFunction| {
+                    let error =
+                        self.assertion(&failure(*function)).and_then(|assertion| assertion.error.as_ref());
+                    failed.contains(&Webhooks)
+                        && *function != Webhooks
+                        && error.is_some_and(|error| error.contains("failed calling webhook"))
+                };
+                let (rejected, failed): (Vec<ClusterFunction>, Vec<ClusterFunction>) =
+                    failed.iter().copied().partition(is_rejected);
+                let root = |function: ClusterFunction| {
+                    let causes = failed.iter().copied().filter(|cause| function.depends_on(*cause));
+                    causes
+                        .max_by_key(|cause| failed.iter().filter(|other| other.depends_on(*cause)).count())
+                        .unwrap_or(function)
+                };
+                by_cause.extend(failed.iter().map(|function| (root(*function), failure(*function))));
+                by_cause.extend(rejected.into_iter().map(|function| (root(Webhooks), failure(function))));
             }
         }
         group(by_cause.into_iter())
@@ -136,6 +149,15 @@ impl<'r> ClusterResults<'r> {
             }
             _ => None,
         };
+        let likely_causes = own.iter().flat_map(|failure| self.likely_causes(failure));
+        let likely_causes: Vec<&String> = distinct(likely_causes.map(|result| &result.risk.object));
+        let add_ons: Option<String> = (!likely_causes.is_empty()).then(|| {
+            format!(
+                "Likely cause: {} had no ready pod meanwhile. If {function} needs that add-on, check whether it can run \
+                 on several nodes.",
+                humanize::list(likely_causes)
+            )
+        });
         Explanation {
             origin: Origin::Function {
                 function,
@@ -143,8 +165,30 @@ impl<'r> ClusterResults<'r> {
                 kubelets_use: pinned.map(|row| row.loss.nodes.clone()).unwrap_or_default(),
             },
             error: own.first().and_then(|failure| Some(self.assertion(failure)?.detail.clone())),
-            components: self.components(own.first().copied()),
+            components: add_ons.into_iter().chain(self.components(own.first().copied())).collect(),
             failures,
         }
+    }
+
+    /// Whether the risk is tolerated, and not the likely cause of a failure.
+    pub fn is_only_noted(&self, risk: &RiskResult, causes: &[Explanation]) -> bool {
+        let unexplained = causes.iter().filter(|cause| matches!(cause.origin, Origin::Function { .. }));
+        let mut failures = unexplained.flat_map(|cause| &cause.failures);
+        risk.is_tolerated() && !failures.any(|failure| self.likely_causes(failure).contains(&risk))
+    }
+
+    /// The minor risks whose add-on was down throughout a failure. recoup does not know what needs these add-ons, so
+    /// each may be the cause.
+    fn likely_causes(&self, failure: &FunctionFailure) -> Vec<&'r RiskResult> {
+        let is_likely = |result: &&RiskResult| {
+            let is_down = |outage: &FunctionOutage| {
+                outage.experiment == failure.experiment && outage.phase == failure.phase && !outage.recovered
+            };
+            result.risk.minor
+                && result.risk.accepted.is_none()
+                && *result.risk.predicted() == [AddOns]
+                && result.outages.iter().any(is_down)
+        };
+        self.risks.iter().copied().filter(is_likely).collect()
     }
 }

@@ -34,17 +34,11 @@ impl ResolvedPlan {
     /// When the baseline may end, if the previous experiment has just passed on the same cluster. `None` if the plan
     /// needs all of it: to compare measurements with it, or because its setup has changed the cluster.
     pub fn short_baseline(&self) -> Option<Span> {
-        use Assertion::{Available, Growth, HoldsUpTo, MetricMoves, NoRetryStorm, Recovers, Slowdown};
+        use Assertion::{Available, Growth, HoldsUpTo, MetricMoves, NoRetryStorm, Slowdown};
         let compares = |assertion: &Assertion| {
             matches!(
                 assertion,
-                Available(_)
-                    | Growth(_)
-                    | HoldsUpTo(_)
-                    | MetricMoves(_)
-                    | NoRetryStorm(_)
-                    | Recovers(_)
-                    | Slowdown(_)
+                Available(_) | Growth(_) | HoldsUpTo(_) | MetricMoves(_) | NoRetryStorm(_) | Slowdown(_)
             )
         };
         let is_plain: bool = self.setup.is_empty()
@@ -54,6 +48,7 @@ impl ResolvedPlan {
         (self.baseline == DEFAULT_BASELINE
             && is_plain
             && self.regression.is_none()
+            && !self.tests_rejoin()
             && self.steps.iter().any(Step::is_fault)
             && !self.assertions.iter().any(compares))
         .then_some(SHORT_BASELINE)
