@@ -12,7 +12,7 @@ use recoup_model::{
     },
     result::{
         ExperimentResult, ReasonKind, Verdict,
-        availability::{Explanation, Origin},
+        availability::{CellState, Explanation, Origin},
     },
     time::Span,
 };
@@ -187,4 +187,6 @@ fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
         assert!(cause.components[0].contains("Deployment kube-system/konnectivity-agent"), "{cause:?}");
     }
     assert_eq!(found.accepted, []);
+    let add_ons = found.rows[0].cells.iter().find(|cell| cell.function == ClusterFunction::AddOns);
+    assert_eq!(add_ons.unwrap().state, CellState::Inconclusive);
 }

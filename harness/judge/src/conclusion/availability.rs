@@ -213,12 +213,14 @@ impl<'r> ClusterResults<'r> {
         let worst = row.worst(function);
         let is_here = |risk: &&&RiskResult| {
             let mut outages = risk.outages.iter();
-            self.is_only_noted(risk, causes)
+            risk.is_tolerated()
                 && outages
                     .any(|outage| row.covers(function, &outage.experiment, outage.function, outage.phase))
         };
         let is_accepted: Option<bool> =
             self.risks.iter().filter(is_here).map(|risk| risk.risk.accepted.is_some()).min();
+        let may_be_cause: bool =
+            self.risks.iter().filter(is_here).any(|risk| !self.is_only_noted(risk, causes));
         let mut gaps = self
             .coverage
             .iter()
@@ -229,6 +231,7 @@ impl<'r> ClusterResults<'r> {
         let state: CellState = match worst.map_or(Verdict::Skipped, |(verdict, _)| verdict) {
             Verdict::Fail => CellState::Failed,
             Verdict::Inconclusive => CellState::Inconclusive,
+            Verdict::Pass if may_be_cause => CellState::Inconclusive,
             Verdict::Pass if is_accepted == Some(true) => CellState::Accepted,
             Verdict::Pass if is_accepted == Some(false) => CellState::Delayed,
             // The other objects of the function have worked.
