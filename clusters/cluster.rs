@@ -94,6 +94,15 @@ pub trait Observer: Send + Sync {
         None
     }
 
+    /// Reads the CPU usage of the host that runs the nodes. The engine fills in `harness_ms`. Returns `None`
+    /// unless the nodes and this process share one host.
+    ///
+    /// # Errors
+    /// If the nodes' CPU usage cannot be read.
+    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        Ok(None)
+    }
+
     /// Makes one attempt at one observation.
     ///
     /// # Errors
@@ -351,10 +360,6 @@ pub trait ClusterHealth: Send + Sync {
     /// # Errors
     /// Returns the last member's failure if no member responds.
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure>;
-
-    /// Reads the CPU usage of the host that runs the nodes. The engine fills in `harness_ms`. Returns `None`
-    /// unless the nodes and this process share one host.
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError>;
 }
 
 /// Shows which writes a cluster stored, delivered to watches and logged, as evidence for the invariants.

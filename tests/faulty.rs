@@ -189,7 +189,7 @@ pub trait Interceptor: Send + Sync {
         cluster.load(requested).await
     }
 
-    /// See [`ClusterHealth::processors`].
+    /// See [`Observer::processors`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -395,6 +395,10 @@ impl Observer for Faulty {
         self.inner.fingerprint()
     }
 
+    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        self.interceptor.processors(&self.inner).await
+    }
+
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
         self.interceptor.observe(&self.inner, observation, attempt).await
     }
@@ -496,10 +500,6 @@ impl ClusterHealth for Faulty {
 
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
         self.inner.etcd_members().await
-    }
-
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        self.interceptor.processors(&self.inner).await
     }
 }
 

@@ -101,6 +101,16 @@ impl Observer for KubernetesCluster {
         &self.fingerprint
     }
 
+    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        if self.fingerprint.is_existing_on_this_host() {
+            return Ok(crate::proc_stat::total());
+        }
+        match &self.hosts {
+            Some(hosts) => hosts.processors().await,
+            None => Ok(None),
+        }
+    }
+
     fn watches(&self) -> Option<&Watches> {
         Some(self.object_watches())
     }
@@ -317,16 +327,6 @@ impl ClusterHealth for KubernetesCluster {
 
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
         list_members(&self.members).await
-    }
-
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        if self.fingerprint.is_existing_on_this_host() {
-            return Ok(crate::proc_stat::total());
-        }
-        match &self.hosts {
-            Some(hosts) => hosts.processors().await,
-            None => Ok(None),
-        }
     }
 }
 

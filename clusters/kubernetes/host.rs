@@ -67,7 +67,7 @@ pub trait Hosts: Nodes + Sync {
         Err(observer("the API servers keep no audit log that recoup can read"))
     }
 
-    /// See [`crate::ClusterHealth::processors`].
+    /// See [`crate::Observer::processors`].
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
         Ok(None)
     }

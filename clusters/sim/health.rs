@@ -8,7 +8,6 @@ use recoup_model::{
         observation::{ContainerState, Failure},
         topology::NodeRole,
     },
-    record::processors::Processors,
     time::Span,
 };
 use tokio::time::sleep;
@@ -17,7 +16,7 @@ use super::{
     SimCluster,
     model::{ELECTED, Owner, Ready, timing},
 };
-use crate::{ClusterError, ClusterHealth, Observer};
+use crate::{ClusterHealth, Observer};
 
 #[async_trait]
 impl ClusterHealth for SimCluster {
@@ -106,10 +105,5 @@ impl ClusterHealth for SimCluster {
             reachable: Some(world.works(index, Process::Etcd)),
         });
         Ok(members.chain(world.phantom_members.iter().cloned()).collect())
-    }
-
-    /// Always `None`: the simulation runs on virtual time, so CPU contention cannot affect it.
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        Ok(None)
     }
 }

@@ -76,6 +76,10 @@ pub struct Context {
     pub setup: SetupState,
     /// The probes and CPU measurements.
     pub monitoring: Monitoring,
+    /// Whether the previous experiment of the run has passed on the same cluster.
+    pub follows_pass: bool,
+    /// See [`recoup_model::cluster::capacity::SharedHost::idle_permille`].
+    pub idle_permille: u32,
     /// The proxy that injects faults into API requests.
     pub proxy: Proxy,
     /// The relays that redirect clients to the proxy.

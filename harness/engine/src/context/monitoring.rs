@@ -22,22 +22,13 @@ use crate::{
 pub struct Monitoring {
     latest: LastResponses,
     allows_for_workers: bool,
-    /// Whether the previous experiment of the run has passed on the same cluster.
-    pub follows_pass: bool,
-    /// See [`recoup_model::cluster::capacity::SharedHost::idle_permille`].
-    pub idle_permille: u32,
 }
 
 impl Monitoring {
     /// With `allows_for_workers`, the CPU measurements tell the judge to allow for the CPU use of the run's
     /// other workers.
     pub fn new(allows_for_workers: bool) -> Monitoring {
-        Monitoring {
-            latest: LastResponses::default(),
-            allows_for_workers,
-            follows_pass: false,
-            idle_permille: 0,
-        }
+        Monitoring { latest: LastResponses::default(), allows_for_workers }
     }
 
     /// Probes `streams` until the returned tasks are shut down. See [`probes::start`].
@@ -52,7 +43,7 @@ impl Monitoring {
 
     /// Records the CPU use of the nodes' host until the returned task is dropped.
     pub fn watch_cpu(&self, cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
-        overhead::watch_host(cluster, recorder, self.allows_for_workers)
+        overhead::watch_host(Arc::clone(cluster) as Arc<dyn Observer>, recorder, self.allows_for_workers)
     }
 
     /// Returns the last successful response of the probe that makes `observation`.

@@ -241,7 +241,7 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
 
 /// Waits for the [short baseline](ResolvedPlan::short_baseline), if there is one. Returns whether it was steady.
 async fn ends_early(context: &Context, plan: &ResolvedPlan) -> bool {
-    let Some(short) = plan.short_baseline().filter(|_| context.monitoring.follows_pass) else { return false };
+    let Some(short) = plan.short_baseline().filter(|_| context.follows_pass) else { return false };
     sleep(short.0).await;
     let mut follower: RecordFollower = RecordFollower::new(context, plan);
     let live: &LiveJudge = follower.judge();

@@ -180,7 +180,7 @@ fn resolve(
     }
     let host: Option<SharedHost> = (fingerprint.provider.shares_host()
         || fingerprint.is_existing_on_this_host())
-    .then_some(SharedHost { cpus: fingerprint.cpus, idle_permille: context.monitoring.idle_permille });
+    .then_some(SharedHost { cpus: fingerprint.cpus, idle_permille: context.idle_permille });
     plan.resolve_probes(&fingerprint.nodes, unrouted, host);
     let of_controllers = plan.controller_streams(&fingerprint.controllers);
     plan.streams.extend(of_controllers);

@@ -15,6 +15,7 @@ use recoup_model::{
     record::event::{Event, Phase},
     result::RunResult,
 };
+use tokio::task::JoinSet;
 
 use super::{
     overhead,
@@ -54,6 +55,7 @@ pub async fn observe(
     let history = super::history::record(&*observer, &recorder, watched).await;
     recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
     let overhead = overhead::watch(&recorder);
+    let host: JoinSet<()> = overhead::watch_host(Arc::clone(&observer), &recorder, false);
     let mut probes = probes::start(&plan.streams, &observer, &recorder, LastResponses::default());
     let ended = tokio::select! {
         () = until(&recorder) => Ok(()),
@@ -61,7 +63,7 @@ pub async fn observe(
         error = recorder.wait_for_write_error(RETENTION, || recorder.begin_experiment()) => Err(error),
     };
     probes.shutdown().await;
-    drop((overhead, history));
+    drop((overhead, host, history));
     ended?;
     recorder.record(Event::PhaseStarted { phase: Phase::Cleanup });
     recorder.begin_experiment();
@@ -74,4 +76,74 @@ pub async fn observe(
     recorder.record(Event::RunFinished { interrupted: false });
     recorder.sync().await?;
     Ok((dir.clone(), read_results(&dir)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_clusters::{Attempt, ClusterError};
+    use recoup_model::{
+        cluster::{
+            observation::{Failure, FailureClass, Observation, Observed},
+            topology::Fingerprint,
+        },
+        plan::Plan,
+        probes::{Rate, Stream},
+        record::processors::Processors,
+        result::Verdict,
+        suite::{Assertion, Gap},
+        time::Span,
+    };
+    use serde_json::json;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// Times out from second 11 to 14, on a host whose CPUs are always equally busy.
+    struct Stalling {
+        cluster: Fingerprint,
+        began: Instant,
+        busy_cpus: u64,
+    }
+
+    #[async_trait::async_trait]
+    impl Observer for Stalling {
+        fn fingerprint(&self) -> &Fingerprint {
+            &self.cluster
+        }
+
+        async fn observe(&self, _: &Observation, _: Attempt) -> Result<Observed, Failure> {
+            match self.began.elapsed().as_secs() {
+                11..14 => Err(Failure::new(FailureClass::Timeout, "no response")),
+                _ => Ok(Observed::Answered),
+            }
+        }
+
+        async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+            let elapsed = u64::try_from(self.began.elapsed().as_millis()).unwrap();
+            let (busy_ms, idle_ms) = (elapsed * self.busy_cpus, elapsed * (4 - self.busy_cpus));
+            Ok(Some(Processors { count: 4, busy_ms, cluster_ms: busy_ms, idle_ms, ..Processors::default() }))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outage_fails_unless_the_shared_host_was_saturated() {
+        for (busy_cpus, verdict) in [(1, Verdict::Fail), (4, Verdict::Inconclusive)] {
+            let cluster = json!({
+                "provider": "sim", "cluster": "", "instance": "", "profile": "", "kubernetes": "", "etcd": "",
+                "runtime": "", "kind": "", "loadBalancer": "", "image": "", "kernel": "", "cpus": 4, "nodes": [],
+            });
+            let cluster = serde_json::from_value(cluster).unwrap();
+            let rate = Rate { period: Span::millis(250), timeout: Span::seconds(2), slow: None };
+            let stream = Stream::new(Observation::Pods, rate);
+            let assertions = vec![Assertion::Gap(Gap::at_most(&stream.name, Span::seconds(1)))];
+            let plan = Plan { id: "observe".into(), trial: 1, assertions, ..Plan::default() };
+            let plan = ResolvedPlan { streams: vec![stream], ..plan.into() };
+            let runs = tempfile::tempdir().unwrap();
+            let observer = Arc::new(Stalling { cluster, began: Instant::now(), busy_cpus });
+            let until = async |_: &Recorder| sleep(Duration::from_secs(25)).await;
+            let (_, run) =
+                observe(observer, &plan, &[], Vec::new(), runs.path(), Arc::new(|_| {}), until).await.unwrap();
+            assert_eq!(run.verdict, verdict, "{:?}", run.experiments[0].reasons);
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
-use recoup_clusters::Cluster;
+use recoup_clusters::Observer;
 use recoup_model::record::{event::Event, processors::Processors};
 use tokio::{
     task::JoinSet,
@@ -40,9 +40,8 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
 
 /// Records the CPU use of the nodes' host until the returned task is dropped. Does nothing if the provider
 /// cannot measure it.
-pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
+pub(crate) fn watch_host(cluster: Arc<dyn Observer>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    let cluster = Arc::clone(cluster);
     let recorder = recorder.clone();
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
     let simulated = cluster.fingerprint().provider.simulated();
@@ -70,7 +69,7 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
 }
 
 /// Measures how much of the host's CPU time is in use, in thousandths. `None` if the provider cannot measure it.
-pub(crate) async fn measure_load(cluster: &dyn Cluster) -> Option<u32> {
+pub(crate) async fn measure_load(cluster: &dyn Observer) -> Option<u32> {
     let first: Processors = cluster.processors().await.ok()??;
     sleep(PERIOD).await;
     let used: Processors = cluster.processors().await.ok()??.since(&first)?;

@@ -223,6 +223,8 @@ impl Session {
             protection: None,
             setup: SetupState::new(self.stand_ins.clone(), cleanup),
             monitoring: Monitoring::new(self.settings.is_check),
+            follows_pass: false,
+            idle_permille: 0,
             proxy: self.proxy.clone(),
             interception: self.interception.clone(),
         }

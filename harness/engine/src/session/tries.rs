@@ -203,9 +203,9 @@ impl Session {
         let risks = unless_cancelled(&cancel, self.current_risks(plan, &*cluster)).await?;
         let idle_permille: u32 = unless_cancelled(&cancel, self.idle_permille(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
-        context.monitoring.idle_permille = idle_permille;
+        context.idle_permille = idle_permille;
         context.faults = ActiveFaults::new(plan, self.remote.clone());
-        context.monitoring.follows_pass =
+        context.follows_pass =
             self.passed_on.take().is_some_and(|instance| instance == context.cluster.fingerprint().instance);
         if let Some(remote) = &self.remote {
             self.stop_relays().await;
