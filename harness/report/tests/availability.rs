@@ -8,6 +8,7 @@ use recoup_model::{
     },
     result::{
         FaultWindow, ReasonKind, RunResult, Verdict,
+        availability::Applications,
         coverage::{Coverage, FunctionOutage, OutagePhase, RequestLoss, RiskResult, WorkloadOutage},
     },
     time::Span,
@@ -89,6 +90,21 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
     expect(&power_cut, &["Not highly available: an etcd member loses its data in a power cut."]);
     run.experiments[1].assertions.last_mut().unwrap().measure = Some(measured(200.0));
     expect(&run, &["Not highly available: control-plane2 does not rejoin the cluster."]);
+}
+
+#[test]
+fn a_failed_application_comes_first_only_if_the_control_plane_has_worked() {
+    for (failed, first) in
+        [(&[][..], "Deployment shop/web did not"), (&["available heartbeats"], "the node heartbeat depends")]
+    {
+        let mut run = concluded(failover(failed));
+        let failed = vec!["Deployment shop/web".into()];
+        run.availability[0].applications =
+            Some(Applications { failed, inconclusive: false, tested_workers: 1, workers: 2 });
+        let brief = Vec::from_iter(recoup_report::brief(&run).split_whitespace()).join(" ");
+        assert!(brief.contains(&format!("Not highly available: {first}")), "{brief}");
+        assert!(brief.contains("Deployment shop/web did not survive"), "{brief}");
+    }
 }
 
 #[test]

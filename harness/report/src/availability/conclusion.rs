@@ -21,7 +21,7 @@ pub(crate) fn conclusion(found: &Availability) -> String {
     let [overall, own] = match found.control_plane {
         AvailabilityVerdict::HighlyAvailable => ["Highly available", "is highly available"],
         AvailabilityVerdict::PartlyTested => ["Partly tested", "is partly tested"],
-        AvailabilityVerdict::NotHighlyAvailable => ["Not highly available", "is not highly available either"],
+        AvailabilityVerdict::NotHighlyAvailable => ["Not highly available", "is not highly available"],
         AvailabilityVerdict::NotConfirmed => {
             ["High availability is not confirmed", "is not confirmed to be highly available"]
         }
@@ -37,9 +37,12 @@ pub(crate) fn conclusion(found: &Availability) -> String {
     if !failed.is_empty() {
         let more: Option<String> = (failed.len() > NAMED).then(|| format!("{} more", failed.len() - NAMED));
         let names: String = humanize::list(failed.iter().take(NAMED).cloned().chain(more));
-        format!(
-            "Not highly available: {names} did not survive the loss or the return of a node{tested}. The control plane {own}: {details}"
-        )
+        let lost: String = format!("{names} did not survive the loss or the return of a node{tested}.");
+        // The control plane's failure comes first, because it may have caused that of the applications.
+        match found.control_plane {
+            AvailabilityVerdict::NotHighlyAvailable => format!("{overall}: {details} {lost}"),
+            _ => format!("Not highly available: {lost} The control plane {own}: {details}"),
+        }
     } else if found.verdict != found.control_plane {
         format!(
             "High availability is not confirmed: the result for the applications is incomplete{tested}. The control plane {own}: {details}"

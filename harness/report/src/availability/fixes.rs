@@ -73,7 +73,7 @@ fn fix(found: &Availability, Explanation { origin, failures, error, components }
             let hint: Option<String> = (!kubelets_use.is_empty()).then(|| {
                 format!(
                     "The API worked meanwhile, so these kubelets probably reach it only through {}. Point `server` in their \
-                     kubeconfig at the load balancer.",
+                     kubeconfig at the load balancer. If it names a local proxy, list all API servers in that proxy.",
                     names::nodes(found, kubelets_use)
                 )
             });
