@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use recoup_judge::run::ResultCollector;
+use recoup_judge::{LiveJudge, run::ResultCollector};
 use recoup_model::{
     cluster::function::ClusterFunction,
     record::{
@@ -12,13 +12,13 @@ use recoup_model::{
     },
     result::{
         ExperimentResult, ReasonKind, Verdict,
-        availability::{CellState, Explanation, Origin},
+        availability::{Availability, CellState, Explanation, Origin},
     },
     time::Span,
 };
 use serde_json::json;
 
-use crate::real::{load, stored};
+use crate::real::{Experiment, load, stored};
 
 #[test]
 fn a_kubelet_may_stay_with_an_unresponsive_api_server_but_not_with_a_stopped_one() {
@@ -166,16 +166,22 @@ fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
     assert_ne!(experiment.judged().verdict, Verdict::Pass);
 }
 
-/// A managed cluster has Kyverno with three replicas, and Konnectivity with an agent on each worker, or only one.
-#[test]
-fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
-    assert_eq!(load(&stored("konnectivity"))[0].judged().verdict, Verdict::Pass);
-    let text = zstd::decode_all(File::open(stored("konnectivity-one-agent")).unwrap()).unwrap();
+/// Judges a stored run again.
+#[expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+fn availability(record: &str) -> Availability {
+    let text = zstd::decode_all(File::open(stored(record)).unwrap()).unwrap();
     let (mut lines, mut collector) = (Lines::default(), ResultCollector::new(true));
     for line in String::from_utf8(text).unwrap().lines() {
         collector.push(&lines.read(line.as_bytes()).unwrap()).unwrap();
     }
-    let found = collector.finish().unwrap().availability.remove(0);
+    collector.finish().unwrap().availability.remove(0)
+}
+
+/// A managed cluster has Kyverno with three replicas, and Konnectivity with an agent on each worker, or only one.
+#[test]
+fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
+    assert_eq!(load(&stored("konnectivity"))[0].judged().verdict, Verdict::Pass);
+    let found = availability("konnectivity-one-agent");
     let function = |cause: &Explanation| match cause.origin {
         Origin::Function { function, .. } => function,
         Origin::Risk { .. } => panic!("{cause:?}"),
@@ -189,4 +195,35 @@ fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
     assert_eq!(found.accepted, []);
     let add_ons = found.rows[0].cells.iter().find(|cell| cell.function == ClusterFunction::AddOns);
     assert_eq!(add_ons.unwrap().state, CellState::Inconclusive);
+}
+
+/// Calico, cert-manager, and a kubeconfig that names the control plane node that is off.
+#[test]
+fn the_api_is_not_lost_with_the_only_server_of_the_kubeconfig() {
+    let mut experiment = load(&stored("calico-one-server")).remove(0);
+    assert_eq!(experiment.judged().failures(), [ReasonKind::Available.of("api")].into());
+    let undone = experiment.records.iter().position(|record| matches!(record.event, Event::Undone { .. }));
+    experiment.records.truncate(undone.unwrap());
+    let has_lost_api = |experiment: &Experiment| {
+        let mut live = LiveJudge::new(&experiment.plan, &experiment.cluster);
+        experiment.records.iter().for_each(|record| live.push(record));
+        live.has_lost_api(experiment.records.last().unwrap().at)
+    };
+    assert!(!has_lost_api(&experiment));
+    let mut without_quorum = experiment.clone();
+    without_quorum.plan.streams.retain(|stream| !stream.name.starts_with("api/write/two-"));
+    assert!(has_lost_api(&without_quorum));
+    experiment.plan.risks.retain(|risk| risk.object != "kubeconfig");
+    assert!(has_lost_api(&experiment));
+}
+
+/// The same cluster, but the API proxy on each worker lists only the control plane node that is off.
+#[test]
+fn a_local_proxy_with_one_api_server_is_the_only_cause_of_all_failures() {
+    let causes = availability("calico-pinned-proxy").causes;
+    let [Explanation { origin: Origin::Function { function, kubelets_use, .. }, .. }] = &causes[..] else {
+        panic!("{causes:?}")
+    };
+    assert_eq!(*function, ClusterFunction::Heartbeats);
+    assert_eq!(*kubelets_use, ["two-control-plane2"]);
 }

@@ -141,8 +141,9 @@ mod tests {
             let runs = tempfile::tempdir().unwrap();
             let observer = Arc::new(Stalling { cluster, began: Instant::now(), busy_cpus });
             let until = async |_: &Recorder| sleep(Duration::from_secs(25)).await;
-            let (_, run) =
-                observe(observer, &plan, &[], Vec::new(), runs.path(), Arc::new(|_| {}), until).await.unwrap();
+            let (_, run) = observe(observer, &plan, &[], Vec::new(), runs.path(), Arc::new(|_| {}), until)
+                .await
+                .unwrap();
             assert_eq!(run.verdict, verdict, "{:?}", run.experiments[0].reasons);
         }
     }

@@ -95,7 +95,8 @@ pub(super) fn of_outage(workload: &DrainedWorkload, period: Period) -> Explanati
         _ if is_alone => Explanation::new(
             DrainCause::SinglePod,
             "it has one ready pod",
-            "If the application supports it, run two replicas with a PodDisruptionBudget",
+            "Check in its documentation whether it supports several replicas. Only if it does, run two with a \
+             PodDisruptionBudget",
         ),
         _ if evicted >= workload.ready => Explanation::new(
             DrainCause::AllReplicasOnNode,
