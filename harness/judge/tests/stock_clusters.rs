@@ -227,3 +227,10 @@ fn a_local_proxy_with_one_api_server_is_the_only_cause_of_all_failures() {
     assert_eq!(*function, ClusterFunction::Heartbeats);
     assert_eq!(*kubelets_use, ["two-control-plane2"]);
 }
+
+/// A control plane node is off, and then boots.
+#[test]
+fn a_cluster_with_cilium_and_without_kube_proxy_passes() {
+    let result = load(&stored("cilium"))[0].judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
+}
