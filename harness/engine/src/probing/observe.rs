@@ -93,7 +93,6 @@ mod tests {
         suite::{Assertion, Gap},
         time::Span,
     };
-    use serde_json::json;
     use tokio::time::{Instant, sleep};
 
     use super::*;
@@ -128,11 +127,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_outage_fails_unless_the_shared_host_was_saturated() {
         for (busy_cpus, verdict) in [(1, Verdict::Fail), (4, Verdict::Inconclusive)] {
-            let cluster = json!({
-                "provider": "sim", "cluster": "", "instance": "", "profile": "", "kubernetes": "", "etcd": "",
-                "runtime": "", "kind": "", "loadBalancer": "", "image": "", "kernel": "", "cpus": 4, "nodes": [],
-            });
-            let cluster = serde_json::from_value(cluster).unwrap();
+            let cluster = Fingerprint { cpus: 4, ..probes::tests::cluster() };
             let rate = Rate { period: Span::millis(250), timeout: Span::seconds(2), slow: None };
             let stream = Stream::new(Observation::Pods, rate);
             let assertions = vec![Assertion::Gap(Gap::at_most(&stream.name, Span::seconds(1)))];

@@ -196,7 +196,7 @@ impl Drop for OverdueGuard<'_> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use recoup_clusters::cluster::{CollectedAttempt, CollectedAttempts, Cursor};
     use recoup_model::{
         cluster::{observation::Observation, topology::Fingerprint},
@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(collect_for(25, true).await, lost(20));
     }
 
-    fn cluster() -> Fingerprint {
+    pub(crate) fn cluster() -> Fingerprint {
         let cluster = json!({
             "provider": "sim", "cluster": "", "instance": "", "profile": "", "kubernetes": "", "etcd": "", "runtime": "",
             "kind": "", "loadBalancer": "", "image": "", "kernel": "", "cpus": 2, "nodes": [],
