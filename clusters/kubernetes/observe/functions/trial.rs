@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::{TryFutureExt as _, TryStreamExt as _, future::join_all, stream};
 use recoup_model::{
     cluster::{
         discovery::{FunctionGap, GapState},
@@ -20,11 +20,14 @@ use recoup_model::{
 
 use crate::{Attempt, Observer as _, Poll, kubernetes::state::KubernetesCluster};
 
-/// The number of concurrent requests in a round.
-const REQUESTS: u64 = 12;
-/// The number of rounds that must succeed in a row. A stream is retried, so with one round, a broken one of three
-/// servers would be missed in one of nine trials. With three, it is missed in fewer than one of 100,000.
-const ROUNDS: usize = 3;
+/// The number of requests that must succeed in a row. A stream is retried, so with 12, a broken one of three servers
+/// would be missed in one of nine trials. With 36, it is missed in fewer than one of 100,000.
+const REQUESTS: u64 = 36;
+/// The same for the user's applications, which get no bursts.
+const REQUESTS_TO_USER: u64 = 3;
+/// The number of concurrent requests of a stream. All streams are tried at once, so with more, the requests would
+/// wait for each other on a small cluster, and time out.
+const IN_FLIGHT: usize = 2;
 /// For how long a stream may fail, for example until a node has the route to a new Service.
 const LIMIT: Duration = Duration::from_secs(15);
 
@@ -104,18 +107,17 @@ impl KubernetesCluster {
             let poll = Poll::new(Duration::from_millis(500), Duration::from_secs(1));
             return poll.retry(|| observe(0), |_| false).await.map(drop);
         }
-        // The user's applications get no bursts.
         let is_of_user: bool =
             observation.tested_function().is_some_and(|(function, _)| function.is_of_user());
-        let requests: u64 = if is_of_user { 1 } else { REQUESTS };
-        let rounds = || async {
-            for _ in 0..ROUNDS {
-                let requests: Vec<_> = (0..requests).map(observe).collect();
-                join_all(requests).await.into_iter().try_for_each(|result| result.map(drop))?;
-            }
-            Ok::<(), Failure>(())
+        let (requests, in_flight): (u64, usize) =
+            if is_of_user { (REQUESTS_TO_USER, 1) } else { (REQUESTS, IN_FLIGHT) };
+        let round = || {
+            stream::iter((0..requests).map(Ok))
+                .try_for_each_concurrent(in_flight, |number: u64| observe(number).map_ok(drop))
         };
-        Poll::new(Duration::from_secs(1), LIMIT).retry(rounds, |failure| failure.status == Some(403)).await
+        Poll::new(Duration::from_secs(1), LIMIT)
+            .retry(round, |failure: &Failure| failure.status == Some(403))
+            .await
     }
 }
 
