@@ -197,6 +197,9 @@ pub trait Interceptor: Send + Sync {
         cluster.processors().await
     }
 
+    /// Changes the result of [`Fixtures::open_functions`].
+    fn discovered(&self, _: &mut Discovery) {}
+
     /// See [`Fixtures::remove_own_objects`].
     async fn remove_own_objects(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         cluster.remove_own_objects().await
@@ -440,7 +443,9 @@ impl Fixtures for Faulty {
         accepted: &[AcceptedRisk],
         target: Option<&str>,
     ) -> Discovery {
-        self.inner.open_functions(functions, streams, accepted, target).await
+        let mut discovery: Discovery = self.inner.open_functions(functions, streams, accepted, target).await;
+        self.interceptor.discovered(&mut discovery);
+        discovery
     }
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {

@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use async_trait::async_trait;
@@ -12,10 +15,13 @@ use recoup_engine::Preview;
 use recoup_model::{
     action::{ActionReport, NodeAction},
     cluster::{
+        discovery::{Discovery, FunctionGap, GapState},
+        function::ClusterFunction,
         inventory::Inventory,
         workloads::{DisruptionBudget, Replica, Workload},
     },
     plan::{Plan, from_suite},
+    record::processors::Processors,
     result::{ExperimentResult, Verdict},
 };
 use recoup_tests::{
@@ -30,12 +36,35 @@ struct Shop {
     frozen: Mutex<Vec<String>>,
     /// Whether the pods of a frozen node never become ready again.
     is_fragile: bool,
+    /// If set, DNS fails its trial, and the host is busy for this share of its time, in thousandths.
+    load_without_dns: Option<u64>,
+    readings: AtomicU64,
 }
 
 #[async_trait]
 impl Interceptor for Shop {
     async fn inventory(&self, _: &Arc<dyn Cluster>) -> Result<Inventory, ClusterError> {
         Ok(self.inventory.lock().unwrap().clone())
+    }
+
+    fn discovered(&self, discovery: &mut Discovery) {
+        let gap = |function, state| FunctionGap { function, subject: None, state, why: "timed out".into() };
+        if self.load_without_dns.is_some() {
+            discovery.gaps = vec![
+                gap(ClusterFunction::Volumes, GapState::Unmeasurable),
+                gap(ClusterFunction::Dns, GapState::Broken),
+            ];
+        }
+    }
+
+    async fn processors(&self, _: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
+        let count = self.readings.fetch_add(1, Ordering::Relaxed);
+        Ok(self.load_without_dns.map(|load| Processors {
+            count: 2,
+            busy_ms: count * load,
+            idle_ms: count * (1000 - load),
+            ..Processors::default()
+        }))
     }
 
     async fn act(
@@ -148,4 +177,20 @@ async fn no_node_is_frozen_if_the_experiment_could_not_pass() {
     let (_, results) = preview_and_run(&shop, &plan, 1, |_, _| {}).await;
     let reasons = results[0].reason_texts().join("; ");
     assert!(shop.frozen.lock().unwrap().is_empty() && reasons.contains("could not pass"), "{reasons}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_function_that_fails_on_a_saturated_host_is_not_called_broken() {
+    let mut plan = freeze("ha", "worker", false);
+    plan.assertions.push(serde_json::from_str(r#"{"available": {"of": ["dns"], "within": "1s"}}"#).unwrap());
+    for (load, verdict, expected) in [
+        (600, Verdict::Skipped, "DNS was already broken before the fault: timed out"),
+        (990, Verdict::Inconclusive, "busy or too small when recoup tried DNS, which failed: timed out"),
+    ] {
+        let shop = Arc::new(Shop { load_without_dns: Some(load), ..Shop::default() });
+        let (_, results) = preview_and_run(&shop, &plan, 1, |_, _| {}).await;
+        let reasons = results[0].reason_texts().join("; ");
+        assert!(shop.frozen.lock().unwrap().is_empty() && reasons.ends_with(expected), "{reasons}");
+        assert_eq!((results[0].verdict, results[0].blames_host()), (verdict, load > 900));
+    }
 }

@@ -3,7 +3,10 @@
 use std::{io, path::PathBuf};
 
 use recoup_clusters::ClusterError;
-use recoup_model::{remedy::Remedy, result::Topic};
+use recoup_model::{
+    remedy::Remedy,
+    result::{ReasonKind, Topic},
+};
 
 use crate::{record::reader::ReadError, undo::undo_log::UndoLogError};
 
@@ -59,6 +62,9 @@ pub enum ExperimentError {
     /// The cluster does not meet a requirement, so the experiment is skipped.
     #[error("{0}")]
     Unmet(String),
+    /// A function that the verdict needs has failed its trial, perhaps only for lack of CPU time.
+    #[error("the host was busy or too small when recoup tried {function}, which failed: {why}")]
+    Saturated { function: String, why: String },
     /// The cluster is known not to survive the fault. Unlike the other errors, this fails the experiment.
     #[error("{0}")]
     WouldLoseQuorum(String),
@@ -77,6 +83,7 @@ impl ExperimentError {
     pub(crate) fn topic(&self) -> Option<Topic> {
         match self {
             ExperimentError::BrokenApplication(_) => Some(Topic::broken_application()),
+            ExperimentError::Saturated { .. } => Some(ReasonKind::BusyMachine.of("")),
             ExperimentError::Cluster(ClusterError::Stream { name, .. }) => Some(Topic::broken_stream(name)),
             _ => None,
         }

@@ -8,7 +8,10 @@ use recoup_clusters::Observer;
 use recoup_judge::LiveJudge;
 use recoup_model::{
     action::Capability,
-    cluster::configuration::Configuration,
+    cluster::{
+        configuration::Configuration,
+        discovery::{FunctionGap, GapState},
+    },
     faults::{Effect, LONGEST_GRACE, Step},
     plan::{ResolvedPlan, majority, requirements::requirements, room::missing_capacity},
     record::event::{Event, Phase, Record, Stage},
@@ -58,7 +61,9 @@ pub(super) async fn measure(
     has_snapshots: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
-    for (finding, remedy) in fixture.preconditions {
+    for (finding, remedy) in
+        fixture.preconditions.into_iter().chain(plan.discovery.gaps.iter().filter_map(describe_gap))
+    {
         recorder.record(Event::Precondition { finding, remedy });
     }
     if is_healthy {
@@ -312,4 +317,14 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
             return Ok(());
         }
     }
+}
+
+/// The finding and its reason, for a function that is not tested although the cluster has it.
+fn describe_gap(gap: &FunctionGap) -> Option<(String, String)> {
+    let finding: String = match gap.state {
+        GapState::Absent => return None,
+        GapState::Broken => format!("{} is already broken, so it is not tested", gap.title()),
+        GapState::Unmeasurable | GapState::Unread => format!("recoup cannot measure {}", gap.title()),
+    };
+    Some((finding, gap.why.clone()))
 }

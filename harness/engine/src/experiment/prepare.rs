@@ -16,14 +16,15 @@ use futures::future::join;
 use recoup_clusters::Provider;
 use recoup_model::{
     cluster::{
-        configuration::Configuration,
-        discovery::{Discovery, GapState},
-        membership::Membership,
+        configuration::Configuration, discovery::Discovery, function::ClusterFunction, membership::Membership,
     },
     faults::Target,
     plan::{Plan, majority},
     probes::Stream,
-    record::event::{Activity, Event},
+    record::{
+        event::{Activity, Event},
+        processors::Processors,
+    },
 };
 use tokio::time::Instant;
 
@@ -110,26 +111,26 @@ pub(super) async fn prepare(
     let began = Instant::now();
     let (mut fixture, problems) = join(cluster.fixture(&plan.workload), cluster.health()).await;
     let mut discovery = Discovery::default();
+    let mut was_saturated = false;
     if let Ok(fixture) = &mut fixture {
         let streams: Vec<Stream> = plan.function_streams(&cluster.fingerprint().nodes, &fixture.unrouted);
         let target: Option<&str> = plan.steps.iter().find_map(|step| match step.on()? {
             Target::Node(name) => Some(&**name),
             target => Some(&*context.targeting.chosen(target)?.node),
         });
-        discovery =
-            cluster.open_functions(&plan.probed_functions(), &streams, &plan.accepted_risks, target).await;
-        for gap in &discovery.gaps {
-            let finding: String = match gap.state {
-                GapState::Absent => continue,
-                GapState::Broken => format!("{} is already broken, so it is not tested", gap.title()),
-                GapState::Unmeasurable | GapState::Unread => format!("recoup cannot measure {}", gap.title()),
-            };
-            fixture.preconditions.push((finding, gap.why.clone()));
+        let functions: Vec<ClusterFunction> = plan.probed_functions();
+        let first: Option<Processors> =
+            if functions.is_empty() { None } else { cluster.processors().await.ok().flatten() };
+        discovery = cluster.open_functions(&functions, &streams, &plan.accepted_risks, target).await;
+        if let Some(first) = first
+            && let Ok(Some(last)) = cluster.processors().await
+        {
+            was_saturated = last.since(&first).is_some_and(|used| used.exhausted());
         }
     }
     let is_healthy = problems.is_empty() && began.elapsed() <= HEALTH_MAX_AGE;
     prepared.ready = fixture
-        .map(|fixture| Ready { fixture, discovery, snapshots, is_healthy })
+        .map(|fixture| Ready { fixture, discovery, snapshots, is_healthy, was_saturated })
         .map_err(ExperimentError::from);
     prepared
 }

@@ -34,6 +34,8 @@ pub(super) struct Ready {
     pub(super) snapshots: Option<Snapshots>,
     /// Whether a health check has just passed.
     pub(super) is_healthy: bool,
+    /// Whether the host had almost no idle CPU time while recoup tried the cluster's functions.
+    pub(super) was_saturated: bool,
 }
 
 /// Loads the plan's manifests, unless the caller already has, and applies the setup.

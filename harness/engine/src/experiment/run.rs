@@ -4,7 +4,10 @@ use recoup_clusters::{Cluster, ClusterError, Provider};
 use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
     cluster::{
-        capacity::SharedHost, configuration::Configuration, discovery::Discovery, risk::Risk,
+        capacity::SharedHost,
+        configuration::Configuration,
+        discovery::{Discovery, GapState},
+        risk::Risk,
         topology::NodeRole,
     },
     faults::Rebuild,
@@ -24,6 +27,7 @@ use super::{
     diagnostics, first_pass,
     measure::measure,
     prepare::{Prepared, prepare, record_settings},
+    ready::Ready,
     requirements::unobserved_stream,
     setup_failures::is_plain,
 };
@@ -85,7 +89,7 @@ pub async fn run(
         }
 
         (None, Ok(ready)) => match unobserved_stream(&plan, &**cluster, &ready.fixture) {
-            Some(reason) => Err(ExperimentError::Unmet(reason)),
+            Some(reason) => Err(blame_host(&plan, &ready).unwrap_or(ExperimentError::Unmet(reason))),
             None if is_first_pass => Box::pin(first_pass::measure(context, &plan)).await,
             None => measure(context, &plan, &configuration, ready, &mut has_snapshots).await,
         },
@@ -106,6 +110,13 @@ pub async fn run(
         outcome = outcome.and(record_last_snapshots(context).await);
     }
     conclude(context, &plan, shared, outcome, diagnostics).await
+}
+
+/// The error if a function that the verdict needs seems broken, but was tried on a saturated host.
+fn blame_host(plan: &ResolvedPlan, ready: &Ready) -> Option<ExperimentError> {
+    let of_core = plan.discovery.gaps.iter().filter(|gap| !gap.function.is_discovered());
+    let gap = of_core.chain(plan.required_gaps()).find(|gap| gap.state == GapState::Broken)?;
+    ready.was_saturated.then(|| ExperimentError::Saturated { function: gap.title(), why: gap.why.clone() })
 }
 
 /// Awaits `preparation`. If the run is cancelled first, removes the partial setup.
