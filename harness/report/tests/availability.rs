@@ -327,4 +327,9 @@ fn the_applications_and_the_control_plane_have_separate_verdicts() {
         &with(Verdict::Inconclusive),
         &["High availability is not confirmed: the result for the applications"],
     );
+    let mut starved = with(Verdict::Inconclusive);
+    assert!(recoup_report::summary(&concluded(starved.clone())).contains(loss));
+    let busy = ReasonKind::BusyMachine.of("").spoiled("the host was busy");
+    starved.experiments.last_mut().unwrap().conclude([busy]);
+    assert!(!recoup_report::summary(&concluded(starved)).contains(loss));
 }

@@ -4,7 +4,7 @@ use recoup_model::{
     cluster::{discovery::Placement, topology::Fingerprint},
     humanize,
     result::{
-        RunResult,
+        ExperimentResult, RunResult,
         availability::{Availability, LossType, Row},
         coverage::{Coverage, OutagePhase, RequestLoss, WorkloadOutage},
     },
@@ -43,6 +43,15 @@ pub(crate) fn covered<'r>(
 pub(super) fn notices(run: &RunResult, found: &Availability) -> Vec<Notice> {
     let mut all: Vec<Notice> = Vec::new();
     for (row, Coverage { experiment, workloads, requests, .. }) in covered(run, found) {
+        // A host without idle CPU time makes pods unready, so their outages say nothing about the cluster.
+        if run
+            .experiments
+            .iter()
+            .rfind(|result| result.id == *experiment)
+            .is_some_and(ExperimentResult::blames_host)
+        {
+            continue;
+        }
         let when = |phase: OutagePhase| names::when(found, experiment, phase);
         // The row of the worker has the outages that a reboot causes.
         let is_repeated: bool = row.loss.r#type == LossType::Overlap;
