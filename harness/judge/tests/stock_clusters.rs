@@ -11,7 +11,7 @@ use recoup_model::{
         processors::Processors,
     },
     result::{
-        ExperimentResult, ReasonKind, Verdict,
+        ExperimentResult, ReasonKind, RunResult, StreamResult, Verdict,
         availability::{Availability, CellState, Explanation, Origin},
     },
     time::Span,
@@ -169,12 +169,16 @@ fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
 /// Judges a stored run again.
 #[expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 fn availability(record: &str) -> Availability {
+    judged_run(record).availability.remove(0)
+}
+
+fn judged_run(record: &str) -> RunResult {
     let text = zstd::decode_all(File::open(stored(record)).unwrap()).unwrap();
     let (mut lines, mut collector) = (Lines::default(), ResultCollector::new(true));
     for line in String::from_utf8(text).unwrap().lines() {
         collector.push(&lines.read(line.as_bytes()).unwrap()).unwrap();
     }
-    collector.finish().unwrap().availability.remove(0)
+    collector.finish().unwrap()
 }
 
 /// A managed cluster has Kyverno with three replicas, and Konnectivity with an agent on each worker, or only one.
@@ -232,5 +236,34 @@ fn a_local_proxy_with_one_api_server_is_the_only_cause_of_all_failures() {
 #[test]
 fn a_cluster_with_cilium_and_without_kube_proxy_passes() {
     let result = load(&stored("cilium"))[0].judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
+}
+
+/// flannel, MetalLB and kube-vip, which runs only on the control plane node that is off.
+#[test]
+fn the_other_api_servers_show_why_the_api_failed() {
+    let advice = |change: fn(&mut Vec<StreamResult>)| {
+        let mut run = judged_run("virtual-ip-stays");
+        change(&mut run.experiments[0].streams);
+        recoup_judge::conclude(&mut run);
+        let [cause] = &run.availability[0].causes[..] else { panic!("{:?}", run.availability[0].causes) };
+        cause.components[0].clone()
+    };
+    let as_recorded = advice(|_| {});
+    assert!(as_recorded.contains("does not fail over") && !as_recorded.contains("etcd"), "{as_recorded}");
+    let without_quorum = advice(|streams| {
+        for window in streams.iter_mut().flat_map(|stream| &mut stream.windows) {
+            (window.answered, window.failed) = (0, 70);
+        }
+    });
+    assert!(without_quorum.contains("loses its quorum") && !without_quorum.contains("virtual IP"));
+    let private = advice(|streams| streams.retain(|stream| !stream.name.starts_with("api/write/a-")));
+    assert!(private.contains("the cause is unknown"), "{private}");
+}
+
+/// The same cluster with kube-vip on every control plane node.
+#[test]
+fn a_cluster_with_a_virtual_ip_that_moves_passes() {
+    let result = load(&stored("virtual-ip-moves"))[0].judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
 }

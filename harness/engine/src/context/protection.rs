@@ -78,8 +78,7 @@ impl Protection {
     ) -> Result<(), ExperimentError> {
         if let Some(experiment) = self.api_lost_in() {
             return Err(ExperimentError::Unmet(format!(
-                "recoup takes no further node away, because the API stayed down in {experiment}; if it lost a control \
-                 plane node, look for a stale etcd member with `etcdctl member list`"
+                "recoup takes no further node away, because the API stayed down in {experiment}"
             )));
         }
         let limit: Duration = if lock(&self.state).has_given_up { Duration::ZERO } else { wait_limit(plan) };

@@ -24,7 +24,7 @@ use super::{
 
 /// The results for one cluster. Shards use equal clusters, which count as one.
 pub(super) struct ClusterResults<'r> {
-    cluster: &'r Fingerprint,
+    pub cluster: &'r Fingerprint,
     results: Vec<&'r ExperimentResult>,
     pub rows: Vec<RowResults<'r>>,
     pub risks: Vec<&'r RiskResult>,

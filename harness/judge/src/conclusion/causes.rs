@@ -11,7 +11,7 @@ use recoup_model::{
     trials::repetition::{distinct, group},
 };
 
-use super::{availability::ClusterResults, row::RowResults};
+use super::{availability::ClusterResults, lost_api, row::RowResults};
 
 /// The number of quoted components for one cause.
 const COMPONENTS: usize = 3;
@@ -149,6 +149,11 @@ impl<'r> ClusterResults<'r> {
             }
             _ => None,
         };
+        let of_api = own.iter().filter(|_| function == ClusterFunction::Api).filter_map(|failure| {
+            let lost: &[String] = &without_plane(failure)?.loss.nodes;
+            lost_api::advice(self.failed_result(&failure.experiment)?, self.cluster, lost)
+        });
+        let of_api: Vec<String> = distinct(of_api);
         let likely_causes = own.iter().flat_map(|failure| self.likely_causes(failure));
         let likely_causes: Vec<&String> = distinct(likely_causes.map(|result| &result.risk.object));
         let add_ons: Option<String> = (!likely_causes.is_empty()).then(|| {
@@ -165,7 +170,11 @@ impl<'r> ClusterResults<'r> {
                 kubelets_use: pinned.map(|row| row.loss.nodes.clone()).unwrap_or_default(),
             },
             error: own.first().and_then(|failure| Some(self.assertion(failure)?.detail.clone())),
-            components: add_ons.into_iter().chain(self.components(own.first().copied())).collect(),
+            components: of_api
+                .into_iter()
+                .chain(add_ons)
+                .chain(self.components(own.first().copied()))
+                .collect(),
             failures,
         }
     }

@@ -5,6 +5,7 @@
 
 mod availability;
 mod causes;
+mod lost_api;
 mod questions;
 mod row;
 mod untested;
