@@ -167,11 +167,11 @@ fn add_ons_with_one_pod_and_a_slow_boot_fail_nothing_by_default() {
 }
 
 /// Judges a stored run again.
-#[expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 fn availability(record: &str) -> Availability {
     judged_run(record).availability.remove(0)
 }
 
+#[expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 fn judged_run(record: &str) -> RunResult {
     let text = zstd::decode_all(File::open(stored(record)).unwrap()).unwrap();
     let (mut lines, mut collector) = (Lines::default(), ResultCollector::new(true));
