@@ -12,7 +12,7 @@ use recoup_model::{
     },
     result::{
         ExperimentResult, ReasonKind, RunResult, StreamResult, Verdict,
-        availability::{Availability, CellState, Explanation, Origin},
+        availability::{Availability, CellState, Clue, Explanation, Origin},
     },
     time::Span,
 };
@@ -194,7 +194,11 @@ fn an_add_on_that_was_down_is_the_likely_cause_of_an_unexplained_failure() {
     functions.sort();
     assert_eq!(functions, [ClusterFunction::Webhooks, ClusterFunction::LogsAndExec]);
     for cause in &found.causes {
-        assert!(cause.components[0].contains("Deployment kube-system/konnectivity-agent"), "{cause:?}");
+        let Origin::Function { clues, .. } = &cause.origin else { panic!("{cause:?}") };
+        assert_eq!(
+            *clues,
+            [Clue::AddOnsDown { workloads: vec!["Deployment kube-system/konnectivity-agent".into()] }]
+        );
     }
     assert_eq!(found.accepted, []);
     let add_ons = found.rows[0].cells.iter().find(|cell| cell.function == ClusterFunction::AddOns);
@@ -225,11 +229,11 @@ fn the_api_is_not_lost_with_the_only_server_of_the_kubeconfig() {
 #[test]
 fn a_local_proxy_with_one_api_server_is_the_only_cause_of_all_failures() {
     let causes = availability("calico-pinned-proxy").causes;
-    let [Explanation { origin: Origin::Function { function, kubelets_use, .. }, .. }] = &causes[..] else {
+    let [Explanation { origin: Origin::Function { function, clues, .. }, .. }] = &causes[..] else {
         panic!("{causes:?}")
     };
     assert_eq!(*function, ClusterFunction::Heartbeats);
-    assert_eq!(*kubelets_use, ["two-control-plane2"]);
+    assert_eq!(*clues, [Clue::KubeletsPinned { nodes: vec!["two-control-plane2".into()] }]);
 }
 
 /// A control plane node is off, and then boots.
@@ -242,23 +246,24 @@ fn a_cluster_with_cilium_and_without_kube_proxy_passes() {
 /// flannel, MetalLB and kube-vip, which runs only on the control plane node that is off.
 #[test]
 fn the_other_api_servers_show_why_the_api_failed() {
-    let advice = |change: fn(&mut Vec<StreamResult>)| {
+    let clues = |change: fn(&mut Vec<StreamResult>)| {
         let mut run = judged_run("virtual-ip-stays");
         change(&mut run.experiments[0].streams);
         recoup_judge::conclude(&mut run);
-        let [cause] = &run.availability[0].causes[..] else { panic!("{:?}", run.availability[0].causes) };
-        cause.components[0].clone()
+        match &run.availability[0].causes[..] {
+            [Explanation { origin: Origin::Function { clues, .. }, .. }] => clues.clone(),
+            causes => panic!("{causes:?}"),
+        }
     };
-    let as_recorded = advice(|_| {});
-    assert!(as_recorded.contains("does not fail over") && !as_recorded.contains("etcd"), "{as_recorded}");
-    let without_quorum = advice(|streams| {
+    assert_eq!(clues(|_| {}), [Clue::ApiAddressFailed]);
+    let without_quorum = clues(|streams| {
         for window in streams.iter_mut().flat_map(|stream| &mut stream.windows) {
             (window.answered, window.failed) = (0, 70);
         }
     });
-    assert!(without_quorum.contains("loses its quorum") && !without_quorum.contains("virtual IP"));
-    let private = advice(|streams| streams.retain(|stream| !stream.name.starts_with("api/write/a-")));
-    assert!(private.contains("the cause is unknown"), "{private}");
+    assert_eq!(without_quorum, [Clue::ApiServersFailed]);
+    let private = clues(|streams| streams.retain(|stream| !stream.name.starts_with("api/write/a-")));
+    assert_eq!(private, [Clue::ApiServersUnobserved]);
 }
 
 /// The same cluster with kube-vip on every control plane node.

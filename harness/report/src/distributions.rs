@@ -24,7 +24,7 @@ pub(crate) fn attempts(window: &WindowResult) -> String {
 
 /// The p90 of a stream in one part of the experiment.
 fn p90(stream: &StreamResult, window: Window) -> Option<Length> {
-    Some(stream.windows.iter().find(|found| found.part == window)?.percent(90)?.estimate)
+    Some(stream.window(window)?.percent(90)?.estimate)
 }
 
 /// The p90 of a stream in seconds, before and during the fault; none if too many attempts failed.

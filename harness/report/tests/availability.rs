@@ -8,7 +8,7 @@ use recoup_model::{
     },
     result::{
         FaultWindow, ReasonKind, RunResult, Verdict,
-        availability::Applications,
+        availability::{Applications, Clue, Origin},
         coverage::{Coverage, FunctionOutage, OutagePhase, RequestLoss, RiskResult, WorkloadOutage},
     },
     time::Span,
@@ -114,6 +114,25 @@ fn the_longest_outage_is_named_after_its_column() {
     after_return.unwrap().measure = Some(measured(34.2));
     let brief = recoup_report::brief(&run);
     assert!(brief.contains("34.2 s (dns, under rejoin)") && brief.contains("16.2 s (scheduler)"), "{brief}");
+}
+
+#[test]
+fn the_advice_for_a_lost_api_fits_the_clue() {
+    for (clue, checks_address, checks_etcd) in [
+        (Clue::ApiAddressFailed, true, false),
+        (Clue::ApiServersFailed, false, true),
+        (Clue::ApiServersUnobserved, true, true),
+    ] {
+        let mut run = concluded(failover(&["available api"]));
+        let Origin::Function { clues, .. } = &mut run.availability[0].causes[0].origin else { panic!() };
+        *clues = vec![clue];
+        let brief = Vec::from_iter(recoup_report::brief(&run).split_whitespace()).join(" ");
+        assert_eq!(
+            (brief.contains("virtual IP"), brief.contains("etcdctl")),
+            (checks_address, checks_etcd),
+            "{brief}"
+        );
+    }
 }
 
 #[test]

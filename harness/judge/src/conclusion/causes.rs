@@ -2,10 +2,9 @@
 
 use recoup_model::{
     cluster::function::ClusterFunction::{self, AddOns, Webhooks},
-    humanize,
     result::{
         AssertionResult, ExperimentResult, ReasonKind, Verdict,
-        availability::{Explanation, FunctionFailure, LossType, Origin},
+        availability::{Clue, Explanation, FunctionFailure, LossType, Origin},
         coverage::{FunctionOutage, OutagePhase, RiskResult, RiskStatus},
     },
     trials::repetition::{distinct, group},
@@ -151,30 +150,23 @@ impl<'r> ClusterResults<'r> {
         };
         let of_api = own.iter().filter(|_| function == ClusterFunction::Api).filter_map(|failure| {
             let lost: &[String] = &without_plane(failure)?.loss.nodes;
-            lost_api::advice(self.failed_result(&failure.experiment)?, self.cluster, lost)
+            lost_api::clue(self.failed_result(&failure.experiment)?, self.cluster, lost)
         });
-        let of_api: Vec<String> = distinct(of_api);
+        let mut clues: Vec<Clue> = distinct(of_api);
+        clues.extend(pinned.map(|row| Clue::KubeletsPinned { nodes: row.loss.nodes.clone() }));
         let likely_causes = own.iter().flat_map(|failure| self.likely_causes(failure));
-        let likely_causes: Vec<&String> = distinct(likely_causes.map(|result| &result.risk.object));
-        let add_ons: Option<String> = (!likely_causes.is_empty()).then(|| {
-            format!(
-                "Likely cause: {} had no ready pod meanwhile. If {function} needs that add-on, check whether it can run \
-                 on several nodes.",
-                humanize::list(likely_causes)
-            )
-        });
+        let workloads: Vec<String> = distinct(likely_causes.map(|result| result.risk.object.clone()));
+        if !workloads.is_empty() {
+            clues.push(Clue::AddOnsDown { workloads });
+        }
         Explanation {
             origin: Origin::Function {
                 function,
                 with_any_node: with_any_node.map(|failure| failure.experiment.clone()).collect(),
-                kubelets_use: pinned.map(|row| row.loss.nodes.clone()).unwrap_or_default(),
+                clues,
             },
             error: own.first().and_then(|failure| Some(self.assertion(failure)?.detail.clone())),
-            components: of_api
-                .into_iter()
-                .chain(add_ons)
-                .chain(self.components(own.first().copied()))
-                .collect(),
+            components: self.components(own.first().copied()),
             failures,
         }
     }

@@ -265,7 +265,29 @@ pub enum Origin {
         function: ClusterFunction,
         /// The experiments in which the function failed as it does without any other control plane node.
         with_any_node: Vec<String>,
-        /// The lost nodes through which the kubelets probably reach the API. Usually empty.
-        kubelets_use: Vec<String>,
+        /// What other observations suggest about the cause.
+        clues: Vec<Clue>,
+    },
+}
+
+/// An observation that points to the cause of a failure, but does not confirm it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", tag = "kind")]
+pub enum Clue {
+    /// The address in the kubeconfig failed, while another API server accepted writes.
+    ApiAddressFailed,
+    /// The remaining API servers all failed too.
+    ApiServersFailed,
+    /// The API failed, and recoup cannot reach each API server.
+    ApiServersUnobserved,
+    /// The kubelets failed while the API worked.
+    KubeletsPinned {
+        /// The lost nodes, through which the kubelets probably reach the API.
+        nodes: Vec<String>,
+    },
+    /// Add-ons had no ready pod throughout the failure.
+    AddOnsDown {
+        /// The add-ons' workloads.
+        workloads: Vec<String>,
     },
 }

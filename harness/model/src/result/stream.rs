@@ -145,3 +145,10 @@ pub struct StreamResult {
     #[serde(default, alias = "parts", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowResult>,
 }
+
+impl StreamResult {
+    /// The attempts before, during or after the fault.
+    pub fn window(&self, part: Window) -> Option<&WindowResult> {
+        self.windows.iter().find(|window| window.part == part)
+    }
+}

@@ -1,10 +1,10 @@
 //! What to fix: the confirmed risks, and then the failures that no risk explains.
 
 use recoup_model::{
-    cluster::risk::Risk,
+    cluster::{function::ClusterFunction, risk::Risk},
     humanize,
     result::{
-        availability::{Availability, Explanation, Origin},
+        availability::{Availability, Clue, Explanation, Origin},
         coverage::{FunctionOutage, OutagePhase},
     },
     trials::repetition::{distinct, group},
@@ -61,7 +61,7 @@ fn fix(found: &Availability, Explanation { origin, failures, error, components }
             details.extend(components.iter().cloned().chain([identity(&result.risk)]));
             Fix { headline: result.risk.to_string(), details }
         }
-        Origin::Function { function, with_any_node, kubelets_use } => {
+        Origin::Function { function, with_any_node, clues } => {
             let times = failures.iter().filter(|failure| failure.function == *function).map(|failure| {
                 match failure.phase == OutagePhase::DuringFault && with_any_node.contains(&failure.experiment)
                 {
@@ -70,13 +70,6 @@ fn fix(found: &Availability, Explanation { origin, failures, error, components }
                 }
             });
             let times: Vec<String> = distinct(times);
-            let hint: Option<String> = (!kubelets_use.is_empty()).then(|| {
-                format!(
-                    "The API worked meanwhile, so these kubelets probably reach it only through {}. Point `server` in their \
-                     kubeconfig at the load balancer. If it names a local proxy, list all API servers in that proxy.",
-                    names::nodes(found, kubelets_use)
-                )
-            });
             Fix {
                 headline: sentence(&format!(
                     "{function} failed {}. No risk explains this.",
@@ -86,11 +79,43 @@ fn fix(found: &Availability, Explanation { origin, failures, error, components }
                     .as_deref()
                     .map(sentence)
                     .into_iter()
-                    .chain(hint)
+                    .chain(clues.iter().map(|clue| advice(found, *function, clue)))
                     .chain(components.iter().cloned())
                     .collect(),
             }
         }
+    }
+}
+
+/// What a clue means, and what to check.
+fn advice(found: &Availability, function: ClusterFunction, clue: &Clue) -> String {
+    const ADDRESS: &str = "If it is a virtual IP, check that its manager runs on every control plane node. If it is a \
+                           load balancer, check that it has all API servers, with health checks.";
+    const QUORUM: &str = "Look for a stale etcd member with `etcdctl member list`.";
+    match clue {
+        Clue::ApiAddressFailed => format!(
+            "Likely cause: another API server accepted writes meanwhile, so the address in the kubeconfig does not fail \
+             over. {ADDRESS}"
+        ),
+        Clue::ApiServersFailed => {
+            format!(
+                "Likely cause: the other API servers failed too, as they do if etcd loses its quorum. {QUORUM}"
+            )
+        }
+        Clue::ApiServersUnobserved => format!(
+            "recoup cannot reach each API server, so the cause is unknown. {QUORUM} Then test the address in the \
+             kubeconfig. {ADDRESS}"
+        ),
+        Clue::KubeletsPinned { nodes } => format!(
+            "The API worked meanwhile, so these kubelets probably reach it only through {}. Point `server` in their \
+             kubeconfig at the load balancer. If it names a local proxy, list all API servers in that proxy.",
+            names::nodes(found, nodes)
+        ),
+        Clue::AddOnsDown { workloads } => format!(
+            "Likely cause: {} had no ready pod meanwhile. If {function} needs that add-on, check whether it can run on \
+             several nodes.",
+            humanize::list(workloads)
+        ),
     }
 }
 

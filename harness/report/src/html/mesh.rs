@@ -34,13 +34,9 @@ impl<'a> Pair<'a> {
         Some(Pair { from, to, stream })
     }
 
-    fn window(&self, window: Window) -> Option<&WindowResult> {
-        self.stream.windows.iter().find(|found| found.part == window)
-    }
-
     /// The median response time, or `None` if at least half of the requests failed.
     fn median(&self, window: Window) -> Option<Duration> {
-        match self.window(window)?.percent(50)?.estimate {
+        match self.stream.window(window)?.percent(50)?.estimate {
             Length::Exactly { value } => Some(value.0),
             Length::LessThan { .. } | Length::MoreThan { .. } => None,
         }
@@ -48,7 +44,7 @@ impl<'a> Pair<'a> {
 
     /// The share of failed requests, for example `12 % failed`, or `None` if all succeeded.
     fn failures(&self, window: Window) -> Option<String> {
-        let WindowResult { answered, failed, .. } = self.window(window)?;
+        let WindowResult { answered, failed, .. } = self.stream.window(window)?;
         let percent = *failed as f64 * 100.0 / (answered + failed) as f64;
         (*failed > 0).then(|| format!("{percent:.0} % failed"))
     }
@@ -83,7 +79,7 @@ impl<'a> Pair<'a> {
             None => "",
         };
         let text = self.failures(window).or_else(|| self.median(window).map(humanize::duration));
-        let connect = self.window(window).and_then(|window| window.connect);
+        let connect = self.stream.window(window).and_then(|window| window.connect);
         html! {
             td class=(class) {
                 (text.unwrap_or_else(|| "–".into()))
