@@ -200,7 +200,9 @@ impl<'a> Drain<'a> {
                     self.progressed = now;
                 }
             }
-            if now.since(self.reported) >= REPORT {
+            if now.since(self.reported) >= REPORT
+                && !self.subjects.iter().all(|subject| subject.is_settled(now))
+            {
                 self.reported = now;
                 let waiting =
                     self.subjects.iter().filter(|subject| !subject.is_settled(now)).map(Subject::name);
