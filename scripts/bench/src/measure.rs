@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use recoup_clusters::Observer;
 use recoup_engine::{
+    overhead::Saturation,
     probes::{self, LastResponses},
     recorder::{Clock, Recorder},
     runtime::real_time,
@@ -75,7 +76,8 @@ impl Probing {
         let dir = tempfile::tempdir()?;
         let recorder = Recorder::create(&dir.path().join("events.jsonl"), clock, Arc::new(|_| {}))?;
         recorder.begin_experiment();
-        let probes = probes::start(&streams, &observer, &recorder, LastResponses::default());
+        let probes =
+            probes::start(&streams, &observer, &recorder, LastResponses::default(), &Saturation::default());
         Ok(Probing { plan: plan(streams)?, observer, recorder, probes, _dir: dir })
     }
 

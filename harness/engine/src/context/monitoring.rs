@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     probing::{
-        overhead,
+        overhead::{self, Saturation},
         probes::{self, LastResponses},
     },
     record::recorder::Recorder,
@@ -21,6 +21,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Monitoring {
     latest: LastResponses,
+    saturation: Saturation,
     allows_for_workers: bool,
 }
 
@@ -28,7 +29,7 @@ impl Monitoring {
     /// With `allows_for_workers`, the CPU measurements tell the judge to allow for the CPU use of the run's
     /// other workers.
     pub fn new(allows_for_workers: bool) -> Monitoring {
-        Monitoring { latest: LastResponses::default(), allows_for_workers }
+        Monitoring { latest: LastResponses::default(), saturation: Saturation::default(), allows_for_workers }
     }
 
     /// Probes `streams` until the returned tasks are shut down. See [`probes::start`].
@@ -38,12 +39,17 @@ impl Monitoring {
         observer: &Arc<dyn Observer>,
         recorder: &Recorder,
     ) -> JoinSet<()> {
-        probes::start(streams, observer, recorder, self.latest.clone())
+        probes::start(streams, observer, recorder, self.latest.clone(), &self.saturation)
     }
 
     /// Records the CPU use of the nodes' host until the returned task is dropped.
     pub fn watch_cpu(&self, cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
-        overhead::watch_host(Arc::clone(cluster) as Arc<dyn Observer>, recorder, self.allows_for_workers)
+        overhead::watch_host(
+            Arc::clone(cluster) as Arc<dyn Observer>,
+            recorder,
+            self.allows_for_workers,
+            self.saturation.clone(),
+        )
     }
 
     /// Returns the last successful response of the probe that makes `observation`.

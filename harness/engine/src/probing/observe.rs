@@ -55,8 +55,10 @@ pub async fn observe(
     let history = super::history::record(&*observer, &recorder, watched).await;
     recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
     let overhead = overhead::watch(&recorder);
-    let host: JoinSet<()> = overhead::watch_host(Arc::clone(&observer), &recorder, false);
-    let mut probes = probes::start(&plan.streams, &observer, &recorder, LastResponses::default());
+    let saturation = overhead::Saturation::default();
+    let host: JoinSet<()> = overhead::watch_host(Arc::clone(&observer), &recorder, false, saturation.clone());
+    let mut probes =
+        probes::start(&plan.streams, &observer, &recorder, LastResponses::default(), &saturation);
     let ended = tokio::select! {
         () = until(&recorder) => Ok(()),
         // Drop written events regularly, so that memory use stays constant.

@@ -1,6 +1,13 @@
 //! Records the CPU time and memory of the harness, and the CPU use of the cluster's host.
 
-use std::{fmt::Display, sync::Arc, time::Duration};
+use std::{
+    fmt::Display,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use recoup_clusters::Observer;
 use recoup_model::record::{event::Event, processors::Processors};
@@ -25,6 +32,20 @@ pub struct Used {
     pub rss_kib: u64,
 }
 
+/// Whether the nodes' host had no CPU time to spare between the last two readings. Clones share the state.
+#[derive(Clone, Default)]
+pub struct Saturation(Arc<AtomicBool>);
+
+impl Saturation {
+    pub(crate) fn get(&self) -> bool {
+        self.0.load(Relaxed)
+    }
+
+    pub(crate) fn set(&self, is_saturated: bool) {
+        self.0.store(is_saturated, Relaxed);
+    }
+}
+
 /// Records this process' CPU time and memory until the returned task is dropped. Does nothing without /proc.
 pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
@@ -38,9 +59,14 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
     tasks
 }
 
-/// Records the CPU use of the nodes' host until the returned task is dropped. Does nothing if the provider
-/// cannot measure it.
-pub(crate) fn watch_host(cluster: Arc<dyn Observer>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
+/// Records the CPU use of the nodes' host, and updates `saturation`, until the returned task is dropped. Does nothing
+/// if the provider cannot measure it.
+pub(crate) fn watch_host(
+    cluster: Arc<dyn Observer>,
+    recorder: &Recorder,
+    is_check: bool,
+    saturation: Saturation,
+) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let recorder = recorder.clone();
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
@@ -49,6 +75,7 @@ pub(crate) fn watch_host(cluster: Arc<dyn Observer>, recorder: &Recorder, is_che
     tasks.spawn(async move {
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut previous: Option<Processors> = None;
         loop {
             ticks.tick().await;
             match cluster.processors().await {
@@ -57,6 +84,9 @@ pub(crate) fn watch_host(cluster: Arc<dyn Observer>, recorder: &Recorder, is_che
                     let harness_ms = own.map_or(0, |used| used.cpu_ms + used.children_ms);
                     let reading: Processors = Processors { harness_ms, is_check, ..processors };
                     let reading: Processors = if is_existing { rest_as_cluster(reading) } else { reading };
+                    let used: Option<Processors> =
+                        previous.replace(reading).and_then(|earlier| reading.since(&earlier));
+                    saturation.set(used.is_some_and(|used| used.exhausted()));
                     recorder.record(Event::Processors(reading));
                 }
                 Ok(None) => return,

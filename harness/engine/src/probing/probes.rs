@@ -29,6 +29,7 @@ use self::{
     schedule::{Alarm, Schedule},
     stalls::StallWatch,
 };
+use super::overhead::Saturation;
 use crate::{record::recorder::Recorder, sync::lock};
 
 /// An attempt that exceeds its timeout by this much is stopped.
@@ -66,6 +67,7 @@ pub fn start(
     observer: &Arc<dyn Observer>,
     recorder: &Recorder,
     latest: LastResponses,
+    saturation: &Saturation,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let stalls = Arc::<StallWatch>::default();
@@ -82,6 +84,7 @@ pub fn start(
             recorder: recorder.clone(),
             latest: latest.clone(),
             alarm: schedule.alarm.clone(),
+            saturation: saturation.clone(),
             stalls: Arc::clone(&stalls),
             is_blind: AtomicBool::new(false),
         });
@@ -103,6 +106,7 @@ struct Probe {
     recorder: Recorder,
     latest: LastResponses,
     alarm: Alarm,
+    saturation: Saturation,
     stalls: Arc<StallWatch>,
     /// Whether the last completed attempt failed inside recoup, before reaching its target.
     is_blind: AtomicBool,
@@ -145,11 +149,13 @@ impl Probe {
             response.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
         let is_lost = response.as_ref().is_err_and(|failure| failure.class == FailureClass::Observer);
         self.is_blind.store(is_lost, Relaxed);
+        // A saturated host delays responses. More requests would keep it saturated after the cause has ended.
+        let is_slow: bool = done.since(sent) > self.stream.rate.outage_threshold()
+            || response.as_ref().is_err_and(|failure| failure.class == FailureClass::Timeout);
+        let is_alarming: bool = if is_slow { !self.saturation.get() } else { response.is_err() };
         // A failure of recoup itself also raises the rate. Otherwise, it would be a large share of a slow
         // stream's few attempts.
-        if (response.is_err() || done.since(sent) > self.stream.rate.outage_threshold())
-            && !self.stream.reads_metrics()
-        {
+        if (is_alarming || is_lost) && !self.stream.reads_metrics() {
             self.alarm.raise();
         }
         self.record(due, sent, done, response);
@@ -209,17 +215,19 @@ pub(super) mod tests {
     use super::*;
     use crate::record::recorder::Clock;
 
-    /// Every attempt hangs until its timeout, and fails with this class.
-    struct Hanging(Fingerprint, FailureClass);
+    /// Every attempt fails with this class. Unless it is refused, it hangs until its timeout first.
+    struct Failing(Fingerprint, FailureClass);
 
     #[async_trait::async_trait]
-    impl Observer for Hanging {
+    impl Observer for Failing {
         fn fingerprint(&self) -> &Fingerprint {
             &self.0
         }
 
         async fn observe(&self, _: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
-            sleep(attempt.timeout).await;
+            if self.1 != FailureClass::Refused {
+                sleep(attempt.timeout).await;
+            }
             Err(Failure::new(self.1, "it hangs"))
         }
     }
@@ -285,7 +293,8 @@ pub(super) mod tests {
             Observation::Pods,
             Rate { period: Span::seconds(1), timeout: Span::seconds(1), slow: None },
         );
-        let mut probes = start(&[stream], &observer, &recorder, LastResponses::default());
+        let mut probes =
+            start(&[stream], &observer, &recorder, LastResponses::default(), &Saturation::default());
         sleep(Duration::from_secs(seconds)).await;
         probes.shutdown().await;
         let failures = recorder.experiment().into_iter().filter_map(|record| match record.event {
@@ -318,18 +327,49 @@ pub(super) mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn on_a_saturated_host_only_a_quick_failure_raises_the_rate() {
+        use FailureClass::{Refused, Timeout};
+        for (is_saturated, class, has_full_rate) in
+            [(false, Timeout, true), (true, Timeout, false), (true, Refused, true)]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let recorder =
+                Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
+            let observer: Arc<dyn Observer> = Arc::new(Failing(cluster(), class));
+            let rate =
+                Rate { period: Span::seconds(5), timeout: Span::seconds(3), slow: Some(Span::seconds(1)) };
+            let stream =
+                Stream { period_in_outage: Some(Span::seconds(1)), ..Stream::new(Observation::Pods, rate) };
+            let saturation = Saturation::default();
+            saturation.set(is_saturated);
+            let _probes = start(&[stream], &observer, &recorder, LastResponses::default(), &saturation);
+            sleep(Duration::from_secs(59)).await;
+            let attempts = recorder
+                .experiment()
+                .iter()
+                .filter(|record| matches!(record.event, Event::Sample(_)))
+                .count();
+            assert!(
+                if has_full_rate { attempts > 50 } else { attempts == 12 },
+                "{is_saturated} {class:?} {attempts}"
+            );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_sender_pod_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
         let rate = Rate { period: Span::seconds(1), timeout: Span::seconds(3), slow: Some(Span::seconds(1)) };
         for class in [FailureClass::Observer, FailureClass::Timeout] {
             let dir = tempfile::tempdir().unwrap();
             let recorder =
                 Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
-            let observer: Arc<dyn Observer> = Arc::new(Hanging(cluster(), class));
+            let observer: Arc<dyn Observer> = Arc::new(Failing(cluster(), class));
             let mut probes = start(
                 &[Stream::new(Observation::Pods, rate)],
                 &observer,
                 &recorder,
                 LastResponses::default(),
+                &Saturation::default(),
             );
             sleep(Duration::from_millis(3500)).await;
             probes.shutdown().await;
