@@ -59,7 +59,9 @@ impl ResolvedPlan {
     pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], host: Option<SharedHost>) {
         let written = self.probes;
         let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
-        let is_loaded: bool = host.is_some_and(|host| host.working_load().saturates());
+        // The idle load is measured only for experiments that take a node away, whose return is a burst of work.
+        let is_loaded: bool = host
+            .is_some_and(|host| host.idle_permille > 0 && host.working_load().with_burst(true).saturates());
         let is_small_host: bool = is_loaded
             || host.is_some_and(|host| {
                 HostLoad::estimated(host.cpus.into(), nodes.len() as u64, control_planes as u64).saturates()
@@ -309,7 +311,6 @@ mod tests {
         })
     }
 
-    /// The period of a stream in milliseconds, on two processors. `fields` end with a comma.
     fn host(cpus: u32, idle_permille: u32) -> Option<SharedHost> {
         Some(SharedHost { cpus, idle_permille })
     }
@@ -324,9 +325,10 @@ mod tests {
             let pods = plan.streams.iter().find(|one| one.name.starts_with("health/new-pods/")).unwrap();
             [pods.rate.period, pods.shortest_period()].map(|period| period.0.as_secs())
         };
-        assert_eq!([150, 400].map(periods), [[5, 5], [20, 10]]);
+        assert_eq!([0, 100, 200].map(periods), [[5, 5], [5, 5], [20, 10]]);
     }
 
+    /// The period of a stream in milliseconds, on two processors. `fields` end with a comma.
     fn period(fields: &str, step: &str, stream: &str) -> u128 {
         let suite = format!(
             "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\n\
