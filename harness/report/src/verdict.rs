@@ -1,6 +1,6 @@
 //! Places the verdict and the next step where the reader of a summary sees them first.
 
-use recoup_model::result::{RunResult, Verdict};
+use recoup_model::result::{RunResult, Verdict, availability::Missing};
 
 /// The height of a small terminal, in lines.
 const SCREEN_LINES: usize = 24;
@@ -17,6 +17,8 @@ pub(crate) fn with_verdict(body: &str, next: &str, verdict: &str) -> String {
 /// What to do after a run of experiments that did not pass.
 pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
     let mut inconclusive = run.experiments.iter().filter(|result| result.verdict == Verdict::Inconclusive);
+    let lacks_control_plane: bool =
+        run.availability.iter().any(|found| found.missing == [Missing::ControlPlane]);
     match run.verdict {
         Verdict::Inconclusive
             if inconclusive.clone().next().is_some() && inconclusive.all(|result| result.blames_host()) =>
@@ -26,6 +28,10 @@ pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
             )
         }
         Verdict::Fail => Some("Open the run's report.html to see the timeline of each failure."),
+        Verdict::Inconclusive if lacks_control_plane => Some(
+            "No control plane node is visible. List the hosts under `controllers` in the driver file. If a vendor \
+             runs them, use `recoup accept managed`, and `recoup run failover/worker` for the workers.",
+        ),
         Verdict::Inconclusive | Verdict::Skipped if run.untested.iter().any(|untested| untested.required) => {
             Some("Supply what is missing, or select only the experiments that you need.")
         }

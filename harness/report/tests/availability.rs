@@ -8,7 +8,7 @@ use recoup_model::{
     },
     result::{
         FaultWindow, ReasonKind, RunResult, Verdict,
-        availability::{Applications, Clue, Origin},
+        availability::{Applications, Clue, Missing, Origin},
         coverage::{Coverage, FunctionOutage, OutagePhase, RequestLoss, RiskResult, WorkloadOutage},
     },
     time::Span,
@@ -114,6 +114,17 @@ fn the_longest_outage_is_named_after_its_column() {
     after_return.unwrap().measure = Some(measured(34.2));
     let brief = recoup_report::brief(&run);
     assert!(brief.contains("34.2 s (dns, under rejoin)") && brief.contains("16.2 s (scheduler)"), "{brief}");
+}
+
+#[test]
+fn a_hidden_control_plane_has_its_own_next_step() {
+    for (missing, is_hidden) in [(Missing::ControlPlane, true), (Missing::Worker, false)] {
+        let mut run = concluded(failover(&[]));
+        run.verdict = Verdict::Inconclusive;
+        run.availability[0].missing = vec![missing];
+        let brief = Vec::from_iter(recoup_report::brief(&run).split_whitespace()).join(" ");
+        assert_eq!(brief.contains("use `recoup accept managed`"), is_hidden, "{brief}");
+    }
 }
 
 #[test]
