@@ -27,16 +27,24 @@ const DOWN_FOR: Duration = Duration::from_secs(75);
 /// The slowest stream completes three attempts in that time.
 const MIN_FAILURES: usize = 3;
 
-/// Whether every attempt of `series` failed in the last [`DOWN_FOR`] before `to`, although the API and the controllers
-/// have worked since the time `since`.
+/// Whether `series` stayed down for the last [`DOWN_FOR`] before `to`, although the API and the controllers have worked
+/// since the time `since`. Either every attempt failed, or a server kept rejecting its share of them.
 pub(crate) fn function(series: &Series, since: Offset, to: Offset) -> bool {
     let from: Offset = to.minus(DOWN_FOR);
     let measured: Vec<&Attempt> = during(&series.attempts, from, to)
         .filter(|attempt| attempt.done <= to && attempt.outcome != AttemptStatus::Lost)
         .collect();
-    since <= from
-        && measured.len() >= MIN_FAILURES
-        && measured.iter().all(|attempt| attempt.response().is_none())
+    let all_failed: bool =
+        measured.len() >= MIN_FAILURES && measured.iter().all(|attempt| attempt.response().is_none());
+    // An overloaded server may reject a few requests, for example if it cannot look up a token's pod.
+    let has_rejections = |third: u32| {
+        let period = from.plus(DOWN_FOR / 3 * third)..from.plus(DOWN_FOR / 3 * (third + 1));
+        let rejected = measured.iter().filter(|attempt| {
+            attempt.outcome == AttemptStatus::Bad(FailureClass::Rejected) && period.contains(&attempt.sent)
+        });
+        rejected.count() >= MIN_FAILURES
+    };
+    since <= from && (all_failed || (0..3).all(has_rejections))
 }
 
 /// Whether `series` shows that etcd was still not running at `to`, long after its node's kubelet had resumed its work.

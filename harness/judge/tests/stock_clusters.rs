@@ -4,9 +4,9 @@ use std::fs::File;
 
 use recoup_judge::{LiveJudge, run::ResultCollector};
 use recoup_model::{
-    cluster::function::ClusterFunction,
+    cluster::{function::ClusterFunction, observation::FailureClass},
     record::{
-        event::{Event, Phase},
+        event::{Event, Phase, Sample},
         lines::Lines,
         processors::Processors,
     },
@@ -271,4 +271,24 @@ fn the_other_api_servers_show_why_the_api_failed() {
 fn a_cluster_with_a_virtual_ip_that_moves_passes() {
     let result = load(&stored("virtual-ip-moves"))[0].judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reason_texts());
+}
+
+/// After its boot, one of three API servers has another key for ServiceAccount tokens. The host is saturated.
+#[test]
+fn a_saturated_host_does_not_explain_steady_rejections() {
+    let mut experiment = load(&stored("other-signing-key")).remove(0);
+    let result = experiment.judged();
+    assert!(
+        result.failures().contains(&ReasonKind::Recovers.of("in-cluster-api")),
+        "{:?}",
+        result.reason_texts()
+    );
+    for record in &mut experiment.records {
+        if let Event::Sample(Sample { failure: Some(failure), .. }) = &mut record.event
+            && failure.class == FailureClass::Rejected
+        {
+            failure.class = FailureClass::Timeout;
+        }
+    }
+    assert_eq!(experiment.judged().verdict, Verdict::Inconclusive);
 }
