@@ -38,6 +38,8 @@ struct Shop {
     is_fragile: bool,
     /// If set, DNS fails its trial, and the host is busy for this share of its time, in thousandths.
     load_without_dns: Option<u64>,
+    /// Whether that load ends after the first trial.
+    is_busy_once: bool,
     readings: AtomicU64,
 }
 
@@ -59,10 +61,11 @@ impl Interceptor for Shop {
 
     async fn processors(&self, _: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
         let count = self.readings.fetch_add(1, Ordering::Relaxed);
+        let loaded = if self.is_busy_once { count.min(1) } else { count };
         Ok(self.load_without_dns.map(|load| Processors {
             count: 2,
-            busy_ms: count * load,
-            idle_ms: count * (1000 - load),
+            busy_ms: loaded * load,
+            idle_ms: count * 1000 - loaded * load,
             ..Processors::default()
         }))
     }
@@ -193,4 +196,18 @@ async fn a_function_that_fails_on_a_saturated_host_is_not_called_broken() {
         assert!(shop.frozen.lock().unwrap().is_empty() && reasons.ends_with(expected), "{reasons}");
         assert_eq!((results[0].verdict, results[0].blames_host()), (verdict, load > 900));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_cannot_start_does_not_hide_the_previous_execution() {
+    let mut plan = freeze("ha", "worker", false);
+    plan.assertions.push(serde_json::from_str(r#"{"available": {"of": ["dns"], "within": "1s"}}"#).unwrap());
+    let shop = Arc::new(Shop { load_without_dns: Some(990), is_busy_once: true, ..Shop::default() });
+    let (_, results) = preview_and_run(&shop, &plan, 1, |_, _| {}).await;
+    let reasons = results[0].reason_texts().join("; ");
+    assert_eq!(results[0].verdict, Verdict::Inconclusive, "{reasons}");
+    assert!(
+        reasons.contains("in the retry, no fault was injected") && reasons.contains("busy or too small"),
+        "{reasons}"
+    );
 }

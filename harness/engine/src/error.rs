@@ -65,6 +65,9 @@ pub enum ExperimentError {
     /// A function that the verdict needs has failed its trial, perhaps only for lack of CPU time.
     #[error("the host was busy or too small when recoup tried {function}, which failed: {why}")]
     Saturated { function: String, why: String },
+    /// A retry is impossible. A skip would hide the previous execution, which may have damaged the cluster.
+    #[error("in the retry, {why}; the previous execution was inconclusive: {}", .previous.join("; "))]
+    CannotRetry { why: String, previous: Vec<String> },
     /// The cluster is known not to survive the fault. Unlike the other errors, this fails the experiment.
     #[error("{0}")]
     WouldLoseQuorum(String),

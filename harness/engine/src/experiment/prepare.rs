@@ -48,7 +48,7 @@ const HEALTH_MAX_AGE: Duration = Duration::from_secs(4);
 /// The result of preparing an experiment.
 pub(super) struct Prepared {
     /// Each restart back-off that was found, with the action that recoup took.
-    pub(super) backoffs: Vec<(String, String)>,
+    pub(super) backoffs: Vec<backoff::Cleared>,
     /// The cluster's settings during the experiment.
     pub(super) configuration: Configuration,
     /// etcd's member list, if the flags were not changed because that could cost etcd its quorum.

@@ -35,7 +35,7 @@ use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
     record::recorder::Recorder,
-    setup::{self, flags, shared::SharedSetup},
+    setup::{self, backoff, flags, shared::SharedSetup},
     signals::unless_cancelled,
     steps,
 };
@@ -78,7 +78,8 @@ pub async fn run(
         ..resolve(plan, context, &configuration, &unrouted, discovery)
     };
     record_start(recorder, &plan, &configuration);
-    for (finding, remedy) in backoffs {
+    let restart: Option<String> = backoff::as_cause(&backoffs, &plan.discovery.gaps);
+    for backoff::Cleared { finding, remedy, .. } in backoffs {
         recorder.record(Event::Precondition { finding, remedy });
     }
     let mut has_snapshots = false;
@@ -89,15 +90,25 @@ pub async fn run(
         }
 
         (None, Ok(ready)) => match unobserved_stream(&plan, &**cluster, &ready.fixture) {
-            Some(reason) => Err(blame_host(&plan, &ready).unwrap_or(ExperimentError::Unmet(reason))),
+            Some(reason) => {
+                let reason: String = Vec::from_iter([reason].into_iter().chain(restart)).join("; ");
+                Err(blame_host(&plan, &ready).unwrap_or(ExperimentError::Unmet(reason)))
+            }
             None if is_first_pass => Box::pin(first_pass::measure(context, &plan)).await,
             None => measure(context, &plan, &configuration, ready, &mut has_snapshots).await,
         },
         (None, Err(error)) => Err(error),
     };
     if let Err(ExperimentError::Unmet(reason)) = outcome {
-        recorder.record(Event::RequirementUnmet { reason });
-        outcome = Ok(());
+        outcome = match earlier.last() {
+            Some(previous) => {
+                Err(ExperimentError::CannotRetry { why: reason, previous: previous.reasons.clone() })
+            }
+            None => {
+                recorder.record(Event::RequirementUnmet { reason });
+                Ok(())
+            }
+        };
     }
     if let Err(ExperimentError::WouldLoseQuorum(reason)) = outcome {
         recorder.record(Event::QuorumProtected { reason });

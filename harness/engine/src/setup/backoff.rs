@@ -10,7 +10,10 @@ use futures::future::join_all;
 use recoup_clusters::{Attempt, Cluster, Poll};
 use recoup_model::{
     action::{Capability, NodeAction, Unit},
-    cluster::observation::{Observation, Observed},
+    cluster::{
+        discovery::{FunctionGap, GapState},
+        observation::{Observation, Observed},
+    },
     humanize,
 };
 use tokio::time::{Instant, sleep};
@@ -23,30 +26,51 @@ const LIMIT: Duration = Duration::from_secs(60);
 const PERIOD: Duration = Duration::from_millis(500);
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(5) };
 
-/// Restarts the kubelets that would delay the next start of a container, and waits for them to recover.
-/// Returns a description of each back-off and of the action taken. `known` lists additional nodes with a
-/// back-off, each with the reason.
+/// A back-off, and the action that recoup took.
+pub(crate) struct Cleared {
+    /// The node whose kubelet recoup restarted.
+    node: Option<String>,
+    pub finding: String,
+    pub remedy: String,
+}
+
+/// Restarts the kubelets that would delay the next start of a container, and waits for them to recover. `known` lists
+/// additional nodes with a back-off, each with the reason.
 pub(crate) async fn clear(
     cluster: &Arc<dyn Cluster>,
     in_flight: &InFlight,
     known: Vec<(String, String)>,
-) -> Vec<(String, String)> {
+) -> Vec<Cleared> {
     // The cluster may still be recovering from the previous experiment.
     let delayed = match Poll::new(PERIOD, LIMIT).retry(|| cluster.in_backoff(), |_| false).await {
         Ok(delayed) => delayed,
         // The health check runs next and reports the cause.
         Err(failure) => {
             let finding = format!("recoup could not check the kubelets for restart back-offs: {failure}");
-            return vec![(finding, "no kubelet was restarted".into())];
+            return vec![Cleared { node: None, finding, remedy: "no kubelet was restarted".into() }];
         }
     };
     let can_restart = cluster.capabilities().contains(&Capability::Systemd);
     let delayed: BTreeMap<_, _> = known.into_iter().filter(|_| can_restart).chain(delayed).collect();
     join_all(delayed.into_iter().map(|(node, ended)| async move {
         let remedy = restart(cluster, in_flight, &node).await;
-        (format!("the kubelet of {node} would delay the next restart of a container: {ended}"), remedy)
+        let finding: String =
+            format!("the kubelet of {node} would delay the next restart of a container: {ended}");
+        Cleared { node: Some(node), finding, remedy }
     }))
     .await
+}
+
+/// Names the restart as a possible cause if a function is broken on such a node. A restarted kubelet reads its files
+/// again, which may have changed since its last start.
+pub(crate) fn as_cause(cleared: &[Cleared], gaps: &[FunctionGap]) -> Option<String> {
+    let node: &String = cleared.iter().filter_map(|one| one.node.as_ref()).find(|node| {
+        gaps.iter().any(|gap| gap.state == GapState::Broken && gap.subject.as_ref() == Some(node))
+    })?;
+    Some(format!(
+        "recoup had just restarted the kubelet of {node} to reset its restart back-off, so check that kubelet's \
+         configuration"
+    ))
 }
 
 /// Restarts a kubelet, waits for it to recover, and describes the result.
@@ -84,5 +108,28 @@ async fn is_ready(cluster: &Arc<dyn Cluster>, node: &str) -> bool {
     match cluster.observe(&Observation::Nodes, ATTEMPT).await {
         Ok(Observed::Nodes(nodes)) => nodes.iter().any(|seen| seen.name == node && seen.ready == "True"),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::cluster::function::ClusterFunction;
+
+    use super::*;
+
+    #[test]
+    fn a_restart_may_explain_only_what_is_broken_on_its_node() {
+        let cleared = [Cleared { node: Some("a".into()), finding: String::new(), remedy: String::new() }];
+        let cause = |node: &str, state| {
+            let gap = FunctionGap {
+                function: ClusterFunction::NewPods,
+                subject: Some(node.into()),
+                state,
+                why: String::new(),
+            };
+            as_cause(&cleared, &[gap])
+        };
+        assert!(cause("a", GapState::Broken).unwrap().contains("restarted the kubelet of a"));
+        assert_eq!([cause("b", GapState::Broken), cause("a", GapState::Unmeasurable)], [None, None]);
     }
 }
