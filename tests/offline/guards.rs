@@ -38,8 +38,8 @@ struct Shop {
     is_fragile: bool,
     /// If set, DNS fails its trial, and the host is busy for this share of its time, in thousandths.
     load_without_dns: Option<u64>,
-    /// Whether that load ends after the first trial.
-    is_busy_once: bool,
+    /// Whether other processes saturate the host, and recoup cannot discover DNS after the first fault.
+    is_damaged_on_busy_host: bool,
     readings: AtomicU64,
 }
 
@@ -57,15 +57,17 @@ impl Interceptor for Shop {
                 gap(ClusterFunction::Dns, GapState::Broken),
             ];
         }
+        if self.is_damaged_on_busy_host && !self.frozen.lock().unwrap().is_empty() {
+            discovery.gaps = vec![gap(ClusterFunction::Dns, GapState::Unread)];
+        }
     }
 
     async fn processors(&self, _: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
         let count = self.readings.fetch_add(1, Ordering::Relaxed);
-        let loaded = if self.is_busy_once { count.min(1) } else { count };
-        Ok(self.load_without_dns.map(|load| Processors {
+        Ok(self.load_without_dns.or(self.is_damaged_on_busy_host.then_some(990)).map(|load| Processors {
             count: 2,
-            busy_ms: loaded * load,
-            idle_ms: count * 1000 - loaded * load,
+            busy_ms: count * load,
+            idle_ms: count * (1000 - load),
             ..Processors::default()
         }))
     }
@@ -200,14 +202,17 @@ async fn a_function_that_fails_on_a_saturated_host_is_not_called_broken() {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_that_cannot_start_does_not_hide_the_previous_execution() {
-    let mut plan = freeze("ha", "worker", false);
-    plan.assertions.push(serde_json::from_str(r#"{"available": {"of": ["dns"], "within": "1s"}}"#).unwrap());
-    let shop = Arc::new(Shop { load_without_dns: Some(990), is_busy_once: true, ..Shop::default() });
+    let mut plan = freeze("ha", "controlPlane", false);
+    plan.assertions.push(
+        serde_json::from_str(r#"{"gap": {"of": "api/read/@target/reused", "max": "1500ms"}}"#).unwrap(),
+    );
+    let shop = Arc::new(Shop { is_damaged_on_busy_host: true, ..Shop::default() });
     let (_, results) = preview_and_run(&shop, &plan, 1, |_, _| {}).await;
     let reasons = results[0].reason_texts().join("; ");
     assert_eq!(results[0].verdict, Verdict::Inconclusive, "{reasons}");
     assert!(
-        reasons.contains("in the retry, no fault was injected") && reasons.contains("busy or too small"),
+        reasons.contains("in the retry, no fault was injected")
+            && reasons.contains("previous execution was inconclusive"),
         "{reasons}"
     );
 }

@@ -30,7 +30,7 @@ pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
         Verdict::Fail => Some("Open the run's report.html to see the timeline of each failure."),
         Verdict::Inconclusive if lacks_control_plane => Some(
             "No control plane node is visible. List the hosts under `controllers` in the driver file. If a vendor \
-             runs them, use `recoup accept managed`, and `recoup run failover/worker` for the workers.",
+             runs them, use the acceptance file `managed`, and select `failover/worker` for the workers.",
         ),
         Verdict::Inconclusive | Verdict::Skipped if run.untested.iter().any(|untested| untested.required) => {
             Some("Supply what is missing, or select only the experiments that you need.")

@@ -123,7 +123,7 @@ fn a_hidden_control_plane_has_its_own_next_step() {
         run.verdict = Verdict::Inconclusive;
         run.availability[0].missing = vec![missing];
         let brief = Vec::from_iter(recoup_report::brief(&run).split_whitespace()).join(" ");
-        assert_eq!(brief.contains("use `recoup accept managed`"), is_hidden, "{brief}");
+        assert_eq!(brief.contains("use the acceptance file `managed`"), is_hidden, "{brief}");
     }
 }
 
