@@ -111,6 +111,7 @@ async fn preview_and_run(
     fill: impl FnOnce(&[String], &mut Inventory),
 ) -> (Vec<String>, Vec<ExperimentResult>) {
     let mut environment = TestEnvironment::new().unwrap();
+    environment.tries = 2;
     environment.provider = Some(FaultyProvider::with(environment.sim.clone(), shop.clone()));
     let mut session = environment.session(std::slice::from_ref(plan), seed, |_| {}).unwrap();
     let cluster = session.cluster(&plan.profile).await.unwrap();
