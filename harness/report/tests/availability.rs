@@ -128,16 +128,23 @@ fn a_hidden_control_plane_has_its_own_next_step() {
 }
 
 #[test]
-fn the_advice_for_a_lost_api_fits_the_clue() {
-    for (clue, checks_address, checks_etcd) in [
-        (Clue::ApiAddressFailed, true, false),
-        (Clue::ApiServersFailed, false, true),
-        (Clue::ApiServersUnobserved, true, true),
+fn the_advice_fits_the_clue() {
+    for (clue, cause, checks_address, checks_etcd) in [
+        (Clue::ApiAddressFailed, "does not fail over", true, false),
+        (Clue::ApiServersFailed, "loses its quorum", false, true),
+        (Clue::ApiServersUnobserved, "the cause is unknown", true, true),
+        (
+            Clue::AddOnsDown { workloads: vec!["Deployment a/b".into()] },
+            "Deployment a/b had no ready pod",
+            false,
+            false,
+        ),
     ] {
         let mut run = concluded(failover(&["available api"]));
         let Origin::Function { clues, .. } = &mut run.availability[0].causes[0].origin else { panic!() };
         *clues = vec![clue];
         let brief = Vec::from_iter(recoup_report::brief(&run).split_whitespace()).join(" ");
+        assert!(brief.contains(cause), "{brief}");
         assert_eq!(
             (brief.contains("virtual IP"), brief.contains("etcdctl")),
             (checks_address, checks_etcd),
